@@ -23,7 +23,8 @@ class Problem(NamedTuple):
         return any(row.stops_upgrade for row in rows_of(self.topic, self.key))
 
     def named(self, names: Names) -> Problem:
-        return self._replace(**{field: names.put(getattr(self, field)) for field in ("text", "there", "advice")})
+        fields = ("text", "command", "there", "advice")
+        return self._replace(**{field: names.put(getattr(self, field)) for field in fields})
 
     @property
     def full_text(self) -> str:

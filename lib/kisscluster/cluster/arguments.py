@@ -117,12 +117,14 @@ def not_here(call: Call, local: LocalNode, facts: VmFacts, lacks: str = "") -> F
     return PeerCanDoIt(local, f"{guest} runs on {there}: {call.typed_on(there)}")
 
 
+def names_local_path(call: Call) -> bool:
+    return any(word.partition("=")[0] in ("--config", "--run-dir", "--scratch") for word in call.words)
+
+
 def may_continue_on_peer(call: Call) -> bool:
     from kisscluster.base.prompt import is_typed_at_prompt  # not for a failover
 
-    if any(word.partition("=")[0] in ("--config", "--run-dir", "--scratch") for word in call.words):
-        return False
-    return call.options.anywhere or is_typed_at_prompt(call.environment)
+    return not names_local_path(call) and (call.options.anywhere or is_typed_at_prompt(call.environment))
 
 
 def pass_on_if_running_on_peer(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -135,12 +137,13 @@ def pass_on_if_running_on_peer(call: Call, local: LocalNode, vm: Vm) -> None:
 def on_either_node(
     command: Command,
     names_file: Callable[[argparse.Namespace], bool] = lambda _: False,
-    question: Callable[[argparse.Namespace], str] = lambda _: "",
+    only_by_option: Callable[[argparse.Namespace], str] = lambda _: "",
     is_console: bool = False,
 ) -> Command:
     """Add --anywhere, and let the command continue on the peer after PeerCanDoIt.
 
-    `names_file`: an argument means something only on this node. `question` follows the guest's name at a prompt.
+    `names_file`: an argument means something only on this node.
+    `only_by_option`: the refusal's advice, if it is not enough to type this command at a prompt.
     """
 
     def arguments(parser: argparse.ArgumentParser) -> None:
@@ -154,8 +157,12 @@ def on_either_node(
         except PeerCanDoIt as refusal:
             from kisscluster.cluster import forwarding
 
-            if names_file(call.options) or not may_continue_on_peer(call):
+            if names_file(call.options) or names_local_path(call):
                 raise
-            return forwarding.continue_on_peer(call, refusal.local, question(call.options), is_console)
+            advice = only_by_option(call.options)
+            if call.options.anywhere or (not advice and may_continue_on_peer(call)):
+                return forwarding.continue_on_peer(call, refusal.local, call.words_for_peer(), is_console)
+            advice = refusal.local.config.names.put(advice or "add --anywhere, which continues on the peer")
+            raise Failure(refusal.status, f"{refusal}\nor {advice}") from None
 
     return command._replace(work=work, arguments=arguments)

@@ -8,7 +8,6 @@ from collections.abc import Callable
 
 from kisscluster.base import clock, prompt
 from kisscluster.base.cli import Call
-from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Running
 from kisscluster.base.signals import handle_ends
@@ -29,14 +28,12 @@ DETACHED = (
 )
 
 
-def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bool) -> int:
+def continue_on_peer(call: Call, local: LocalNode, words: list[str], is_console: bool = False) -> int:
     """Return the exit status of the peer's command, which has printed its own result and errors."""
     vm, peer = call.options.vm, local.config.peer.name
     if call.progress_line:
         call.progress_line.close()
     handle_ends(signal.default_int_handler)  # the command's own handler may only take note
-    if question and not (call.options.anywhere or call.dry):
-        confirm(call.named(f"{vm} {question}"))
     call.log(f"{vm}: continuing on {peer}")
     # Only this login tries several addresses. The command gets one attempt, because it may act before ssh fails.
     address, login = log_in(local, clock.monotonic() + LOGIN_TIMEOUT)
@@ -46,7 +43,7 @@ def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bo
     # The peer's terminal merges the two outputs, so neither may be redirected.
     has_terminal = prompt.has_keyboard() and (is_console or (os.isatty(1) and os.isatty(2)))
     ssh = [*SSH_COMMAND, "-oEscapeChar=none", "-t" if has_terminal else "-T", f"root@{address}"]
-    command = shlex.join(call.words_for_peer())
+    command = shlex.join(words)
     done = _run_attached(ssh, command) if has_terminal or is_console else _run_detached(ssh, command)
     if done.status == SSH_FAILED:
         text = f"the connection to {peer} has ended, and the result is unknown: see kc-status and kc-log {vm}"

@@ -49,7 +49,7 @@ def on_peer(node: FakeNode) -> list[str]:
 
 @pytest.mark.parametrize("line", ["kc-backup web2", "kc-compare web2", "kc-console web2", RESET, "kc-rollback web2",
                                   "kc-snapshot web2", "kc-snapshot --delete web2", "kc-vm-stop --now web2",
-                                  "kc-vm-start web2", "kc-migrate -n web2"])
+                                  "kc-vm-start web2"])
 def test_typed_command_continues_on_the_peer(node: FakeNode, prompt: Terminal, line: str) -> None:
     command = line.split()[0]
     add_peer(node, command, "exit 42")
@@ -114,22 +114,17 @@ def test_peer_does_not_pass_the_command_back(node: FakeNode, prompt: Terminal, o
     assert (prompt.status(), prompt.read().count("continuing"), prompt.read().count("runs on")) == (1, 1, 1)
 
 
-@pytest.mark.parametrize(("answer", "status", "calls"), [("yes", 0, ["kc-migrate web2"]), ("kc-migrate web2", 1, [])])
-def test_migrate_asks_before_it_fetches_a_guest(
-        node: FakeNode, prompt: Terminal, answer: str, status: int, calls: list[str]) -> None:
-    add_peer(node, "kc-migrate")
-    prompt.enter("kc-migrate web2")
-    prompt.expect("web2 runs on node2, and will migrate to node1. Type yes")
-    prompt.type(f"{answer}\n")
-    assert (prompt.status(), on_peer(node)) == (status, calls)
-
-
-def test_mend_asks_before_it_overwrites_the_copy_of_this_node(node: FakeNode, prompt: Terminal) -> None:
-    add_peer(node, "kc-compare")
-    prompt.enter("kc-compare --mend web2")
-    prompt.expect("blocks on node1 will be overwritten")
-    prompt.type("no\n")
-    assert (prompt.status(), on_peer(node)) == (1, [])
+@pytest.mark.parametrize(("line", "option"), [
+    ("kc-migrate web2", "--to node1"), ("kc-compare --mend web2", "--anywhere"), (f"env {RESET}", "--anywhere")])
+def test_function_is_refused_without_a_question_and_the_named_option_works(
+        node: FakeNode, prompt: Terminal, line: str, option: str) -> None:
+    for command in ("kc-migrate", "kc-compare"):
+        add_peer(node, command, "exit 42")
+    prompt.enter(f'f() {{ {line} "$@"; }}; f')
+    prompt.expect(r"status=\d|Type yes")
+    assert f"or add {option}," in prompt.read() and (prompt.status(), on_peer(node)) == (1, [])
+    prompt.enter(f"f {option}")
+    assert (prompt.status(), len(on_peer(node))) == (42, 1)
 
 
 def test_backup_continues_on_the_peer_although_this_node_lacks_its_store(node: FakeNode) -> None:
@@ -145,14 +140,6 @@ def test_start_that_has_just_failed_on_the_peer_is_not_repeated_there(node: Fake
     add_peer(node, "kc-monitor", f"mkdir -p {marks}/failed; mv {marks}/running/web2 {marks}/failed; exit 69")
     done = in_script(node, "kc-vm-start --anywhere web2")
     assert done.returncode == 1 and "web2 ended on node2" in done.stderr and "kc-vm-start web2" not in on_peer(node)
-
-
-def test_ctrl_c_ends_the_question_of_migrate(node: FakeNode, prompt: Terminal) -> None:
-    add_peer(node, "kc-migrate")
-    prompt.enter("kc-migrate web2")
-    prompt.expect("Type yes")
-    prompt.type("\x03")
-    prompt.expect("kc-migrate: interrupted")
 
 
 def test_peer_has_a_terminal_for_its_question(node: FakeNode, prompt: Terminal) -> None:
@@ -216,6 +203,7 @@ def test_command_that_names_a_local_file_is_refused(node: FakeNode, line: str) -
     add_peer(node, line.split()[0])
     done = in_script(node, f"{line} --anywhere")
     assert (done.returncode, on_peer(node)) == (1, []) and "web2 runs on node2: ssh" in done.stderr
+    assert "--anywhere" not in done.stderr
 
 
 def test_command_is_not_repeated_after_a_broken_connection(node: FakeNode) -> None:

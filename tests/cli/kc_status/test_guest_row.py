@@ -38,12 +38,12 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
     node.drbd("web2", PRIMARY)
     node.facts({"local/running/web2": ""})
     assert re.search(r"away from home: goes home at \d\d:\d\d if node2 stays healthy; "
-                     r"to move it now: kc-migrate web2\n",
+                     r"to move it now: kc-migrate web2 --to node2\n",
                      node.call("kc-status").stdout)
     node.facts({"peer/local/standby": "yes 1"})
     assert "away from home: goes home after kc-standby off on node2\n" in node.call("kc-status").stdout
     node.facts({"peer/local/standby": "no 2", "peer/local/kept/web2": ""})
-    assert "moved by hand; to bring it home: kc-migrate web2" in node.call("kc-status").stdout
+    assert "moved by hand; to bring it home: kc-migrate web2 --to node2" in node.call("kc-status").stdout
 
 
 RESTART = "kc-vm-stop web2 && kc-vm-start web2"
@@ -57,16 +57,17 @@ BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
     ({"peer/local/hung/web1": ""}, "goes home once node2 can start it"),
     ({"peer/local/leaving": ""}, "goes home once node2 can start it"),
     ({"local/config": "1", "peer/local/config": "2"}, "goes home once both nodes have the same configuration"),
-    (MAINTENANCE, "goes home after kc-maintenance off; to move it now: kc-migrate web2"),
+    (MAINTENANCE, "goes home after kc-maintenance off; to move it now: kc-migrate web2 --to node2"),
     (UNMOVABLE | MAINTENANCE, f"cannot migrate live; to bring it home after kc-maintenance off: {RESTART}"),
     (UNMOVABLE, f"cannot migrate live; to bring it home: {RESTART}"),
     (UNMOVABLE | BY_HAND, f"moved by hand; to bring it home: {RESTART}"),
-    ({"local/missed/web2": "home: QEMU failed"}, "its migration failed; to bring it home: kc-migrate web2"),
-    (BUSY, "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2"),
+    ({"local/missed/web2": "home: QEMU failed"}, "its migration failed; to bring it home: kc-migrate web2 --to node2"),
+    (BUSY,
+     "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2 --to node2"),
     (BUSY | MAINTENANCE,
-     "too busy to migrate, goes home after kc-maintenance off; to move it now, slowed down: kc-migrate web2"),
+     "too busy to migrate, goes home after kc-maintenance off; to move it now, slowed down: kc-migrate web2 --to node2"),
     (BUSY | UNREADY, "goes home once node2 can start it"),
-    (BY_HAND | UNREADY, "moved by hand; to bring it home once node2 can start it: kc-migrate web2"),
+    (BY_HAND | UNREADY, "moved by hand; to bring it home once node2 can start it: kc-migrate web2 --to node2"),
 ])
 def test_status_names_what_prevents_a_failback_and_promises_no_time(
         node: FakeNode, facts: dict[str, str], remark: str) -> None:

@@ -5,7 +5,6 @@ import pytest
 from tests.cli.node import LOG_IN, FakeNode
 
 
-
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
     with node.qemu():
         done = node.call("kc-vm-start", "web1")

@@ -6,6 +6,7 @@ from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.cli.marks import needs_root
 from tests.cli.node import DEAD
 from tests.cli.pages.shell import Shell
+from tests.cli.ssh_peer import add_peer
 from tests.lint.documents import scripts
 
 UPDATE, REBOOT, HOME, MAINTENANCE, BACKUP = scripts("docs/scripts.md")
@@ -63,13 +64,14 @@ def test_guests_home_migrates_both_ways_and_continues_after_a_failure(shell: She
     shell.add_visitor("web2")
     shell.add_visitor("web3")
     shell.stuck.update(stuck)
+    add_peer(shell.node, "kc-migrate")
     done = shell.run(HOME)
-    assert (done.status, shell.running()) == (len(stuck), stuck) and "ssh node2 kc-migrate web1" in done.calls
+    assert (done.status, shell.running()) == (len(stuck), stuck) and "node2: kc-migrate web1" in done.calls
 
 
 def test_guests_home_fails_for_a_guest_that_is_down(shell: Shell) -> None:
     shell.node.facts({"local/running/web1": None})
-    assert shell.run(HOME)[:3] == (1, "", "web1 does not run on exactly one node\n")
+    assert shell.run(HOME)[:3] == (1, "", "kc-migrate: web1 does not run\n")
 
 
 @pytest.mark.parametrize("end, status", [("exit 0", 0), ("exit 5", 5), ("kill $PPID", 1)])

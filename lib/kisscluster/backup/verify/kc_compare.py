@@ -328,8 +328,8 @@ def work(call: Call) -> int:
 
 PURPOSE = "Compare the two copies of a guest's disks."
 DANGER = "--mend overwrites the differing blocks on the node that does not run the guest."
-QUESTION = "runs on the peer, so the differing blocks on this node will be overwritten"
+MEND_HERE = "add --anywhere, which overwrites the differing blocks on this node"
 main = on_either_node(
     Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER),
-    question=lambda options: QUESTION if options.mend else "",
+    only_by_option=lambda options: MEND_HERE if options.mend else "",
 )

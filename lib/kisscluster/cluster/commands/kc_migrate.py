@@ -1,25 +1,29 @@
 """kc-migrate: live-migrate a guest to the peer. The two sides coordinate through the heartbeat."""
 
 import argparse
+from itertools import pairwise
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.node_names import ME
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
+from kisscluster.cluster import forwarding
 from kisscluster.cluster.act.flags import request_migration
 from kisscluster.cluster.arguments import (
     for_unit,
     load_node,
     named_vm,
+    names_local_path,
     not_here,
     on_either_node,
     unit_option,
     vm_argument,
 )
 from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUSE
-from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, refusal
+from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, SENDING, refusal
 from kisscluster.cluster.decide.migration.stages import HANDED_OVER, REQUESTED, describe_stage
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.migration.context import Migration
@@ -30,12 +34,65 @@ from kisscluster.cluster.migration.send import Sender
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
+WITHOUT_DESTINATION = (None, "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")  # the versions that lack --to
+
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     vm_argument(parser)
+    parser.add_argument("--to", metavar="NODE", help="the destination; do nothing if the guest runs there")
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--no-wait", action="store_true", help="request the migration and exit")
     unit_option(how, "--direct")
+
+
+def move_to(migration: Migration, destination: str) -> int:
+    call, config, name = migration.call, migration.local.config, migration.name
+    names = [node.name for node in config.nodes]
+    if destination not in names:
+        raise Failure(Exit.USAGE, f"--to {destination}: expected {' or '.join(names)}")
+    waits = not (call.dry or call.options.no_wait)
+    if waits:
+        await_other_migration(migration)
+    node, facts, is_inbound = migration.node, migration.facts, destination == config.me.name
+    source, target = (facts.peer, facts.me) if is_inbound else (facts.me, facts.peer)
+    is_only_here = is_inbound and target.running and not (source.running or facts.moving)
+    if node.stale or not (node.alive or is_only_here):
+        raise Failure(Exit.AGAIN, f"{name}: {node.stale or node.why_unheard}")
+    if source.outgoing in (SENDING, LEFT):  # only without the wait
+        call.log(f"{name}: it is already migrating to {destination}")
+        return Exit.OK
+    if facts.moving:
+        raise Failure(Exit.AGAIN, f"{name}: it is already migrating")
+    if source.running and target.running:
+        raise Failure(Exit.AGAIN, f"{name} runs on both nodes: see kc-status")
+    if target.running:
+        call.log(f"{name}: it already runs on {destination}")
+        if waits:
+            call.answer(vm=name, running=destination)
+        return Exit.OK
+    if is_inbound and source.running and not names_local_path(call):
+        return forwarding.continue_on_peer(call, migration.local, words_for_sender(migration))
+    return request_and_follow(migration)
+
+
+def await_other_migration(migration: Migration) -> None:
+    """Its result decides whether anything is left to do. A signal does not cancel it, because it is not ours."""
+    end = clock.monotonic() + migration.call.timeout
+    while migration.facts.moving and migration.node.alive:
+        migration.call.progress(f"{migration.name}: waiting for a migration that has already begun")
+        if migration.interrupted or clock.monotonic() > end:
+            raise Failure(Exit.NO, f"{migration.name}: an earlier migration continues: see kc-status")
+        migration.refresh()
+        if not migration.facts.moving:
+            migration.refresh()  # the files were read one by one, and some may be from before its end
+
+
+def words_for_sender(migration: Migration) -> list[str]:
+    """Even without --to, the peer can only send the guest here."""
+    words = migration.call.words_for_peer()
+    if migration.local.run.read(Run.VERSION.peer) not in WITHOUT_DESTINATION:
+        return words
+    return [word for before, word in pairwise(["", *words]) if "--to" not in (before, word.partition("=")[0])]
 
 
 def request_and_follow(migration: Migration) -> int:
@@ -106,7 +163,8 @@ def work(call: Call) -> int:
     local = load_node(call)
     vm = named_vm(call, local)
     if not for_unit(call, "direct"):
-        return request_and_follow(Migration(call, local, vm))
+        migration = Migration(call, local, vm)
+        return request_and_follow(migration) if call.options.to is None else move_to(migration, call.options.to)
     call.runner.timeout = READY_TIMEOUT
     side = Sender(call, local, vm) if local.run.has(Run.OUTGOING / vm.name) else Receiver(call, local, vm)
     is_to_restart = call.remove(call.run, Run.RESTART / vm.name) and not call.dry
@@ -115,10 +173,9 @@ def work(call: Call) -> int:
     return side.run()
 
 
-PURPOSE = "Live-migrate a guest to the peer."
+PURPOSE = "Live-migrate a guest to the other node."
 DANGER = "the guest loses its snapshot, and a running backup of it fails."
-QUESTION = "runs on the peer, and will migrate to this node"  # or typing it twice would send the guest back
 main = on_either_node(
     Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER),
-    question=lambda _: QUESTION,
+    only_by_option=lambda _: f"add --to {ME}, which migrates it here",
 )

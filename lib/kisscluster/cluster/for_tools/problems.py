@@ -120,9 +120,9 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
     if runs_twice(node, vm):
         home, there = (ME, PEER) if vm.at_home else (PEER, "")
         out.append(problem("both:running", vm.name, there, home=home))
-    for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):
+    for runs, missed, destination in (("here", vm.me.missed, PEER), ("peer", from_peer(vm.peer.missed), ME)):
         if place == runs and not vm.stopped and missed not in ("", TOO_BUSY.text):  # its row explains the latter
-            out.append(problem("unmoved:failed", vm.name, there, reason=missed))
+            out.append(problem("unmoved:failed", vm.name, reason=missed, destination=destination))
     if place != "nowhere" or node.stale:
         return out
     if vm.unfinished:

@@ -49,7 +49,8 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     if running_copy.snapshot:
         return "stays until its snapshot ends"
     when = failback_refusal(local, node, conf, vm)
-    command = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}" if running_copy.stays else f"kc-migrate {vm.name}"
+    restart = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}"
+    command = restart if running_copy.stays else f"kc-migrate {vm.name} --to {conf.node}"
     by_hand = f"to bring it home {when}: {command}" if when else f"to bring it home: {command}"
     needs_migration = local.config.failback != "restart"
     if vm.me.moved_away or vm.peer.moved_away:

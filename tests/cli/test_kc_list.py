@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import re
 import subprocess
 from pathlib import Path
 
@@ -57,6 +58,7 @@ def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode
         ["web1", "node1", "running", "2G", "4", "192.0.2.31", "2001:db8::31"],
         ["web2", "node2", "running", "64M", "1", "192.0.2.32"]]
     assert here == [{"name": "web1", "home": "node1", "runs_on": "node1", "state": "running", "memory": 2048, "cpus": 4,
+                     "uuid": "77656231-0000-8000-8000-000000000000", "mac": ["02:00:c0:ff:ee:04"],
                      "addresses": ["192.0.2.31", "2001:db8::31"], "disks": [], "cpu_percent": None, "disk_rate": None,
                      "network_rate": None, "may_run_on": ""}]
     asked = Path(pair.base / "asked").read_text()
@@ -157,3 +159,13 @@ def test_list_does_not_run_lvm_if_its_output_is_piped_or_a_disk_hangs(pair: Fake
     pair.facts({"hung/web1": "sda"})
     assert "not known: a disk hangs" in pair.call("kc-list", "--long").stderr
     assert "vgs" not in pair.called()
+
+
+def test_list_shows_the_uuid_and_mac_addresses_that_qemu_gets_wherever_a_guest_is(pair: FakeNode) -> None:
+    (pair.etc / "vm/old.conf").write_text("node = node2\nmemory = 64\ncpus = 1\nbridge = br0, br1\nidentity = older\n")
+    expected = [[vm, *re.findall(r"(?:-uuid |,mac=)([-:\w]+)", pair.call("kc-vm-start", "-n", "--direct", vm).stdout)]
+                for vm in ("old", "web1", "web2")]
+    table = [line.split() for line in pair.call("kc-list", "--ids").stdout.splitlines()]
+    assert table == [["VM", "UUID", "MAC"], *expected] and not (pair.base / "asked").exists()
+    guests = json.loads(pair.call("kc-list", "--json").stdout)["vms"]
+    assert [[vm["name"], vm["uuid"], *vm["mac"]] for vm in guests] == expected

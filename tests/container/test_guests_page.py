@@ -58,7 +58,7 @@ def test_guest_exported_to_libvirt_runs_there_and_can_be_imported_again(pair: Co
     pair.run("node1", f"mkdir -p {IMAGES}; echo {PRODUCTION['node2']} newhost >> /etc/hosts")
     last = pair.acknowledged("web1")
     output = pair.run("node1", f"set -e\n{page_commands('Its disks').replace('shop', 'web1')}", timeout=60).stdout
-    uuid, mac = re.findall(r"^(?:uuid |mac=)(\S+)$", output, re.M)
+    _, uuid, mac = output.splitlines()[0].split()
     typed = page_commands("To libvirt")
     typed = typed.replace("--cpu host-passthrough", "--virt-type qemu").replace("2048", "64")
     here = typed.replace("shop", "web1").replace("73686f70-0000-8000-8000-000000000000", uuid)

@@ -95,6 +95,10 @@ def queues(vm: Vm) -> int:
     return min(vm.cpus, MAX_QUEUES) if vm.hardware > 3 and vm.nic == "virtio" else 1
 
 
+def uuid_of(vm: Vm) -> str:
+    return identity(vm.identity or vm.name)
+
+
 def identity(name: str) -> str:
     """Keep a UUID, or derive one (RFC 9562, version 8) from a name or its hash, so that both nodes get the same."""
     if is_uuid(name):
@@ -141,7 +145,7 @@ def _machine(vm: Vm) -> list[str]:
         machine += ",smm=on"
     name = f"-name {vm.name},process=kc-{vm.name} -nodefaults -no-user-config -sandbox {SANDBOX}"
     rest = (
-        f"-smp {vm.cpus} -m {vm.memory} -uuid {identity(vm.identity or vm.name)} "
+        f"-smp {vm.cpus} -m {vm.memory} -uuid {uuid_of(vm)} "
         f"-rtc base={vm.clock},driftfix=slew -boot strict=on"
     )
     return [*name.split(), "-machine", machine, "-cpu", ",".join([_processor(vm), *flags]), *rest.split()]
@@ -231,7 +235,7 @@ def _generation(vm: Vm) -> list[str]:
 
     The ID may come from the peer, so only a UUID passes.
     """
-    guid = vm.generation if is_uuid(vm.generation) else identity(vm.identity or vm.name)
+    guid = vm.generation if is_uuid(vm.generation) else uuid_of(vm)
     return ["-device", f"vmgenid,guid={guid}"] if vm.has_generation else []
 
 

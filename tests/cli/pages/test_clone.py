@@ -1,6 +1,7 @@
 """The recipe for a clone in docs/guests.md. A folder stands in for the guest's disk."""
 
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -8,8 +9,7 @@ import yaml
 
 from kisscluster.backup.store import saved_definition
 from kisscluster.base.config import Vm
-from kisscluster.hypervisor.hardware import Volumes, arguments
-from tests.cli.node import put
+from tests.cli.node import FakeNode, put
 from tests.lab.build import CHECKOUT
 from tests.unit.configure.planned import confs, planned
 
@@ -74,15 +74,16 @@ def run_recipe(tmp_path: Path, lines: str) -> bool:
     logs_call = f'#!/bin/sh\necho "$(basename "$0") $*" >> {log}\n'
     programs = {"kc-backup": '#!/bin/sh\ntest "$1" = mail\n', "virt-sysprep": SYSPREP, "ssh-keygen": "#!/bin/sh\n",
                 "kc-restore": logs_call, "kc-configure": logs_call, "kc-vm-start": logs_call}
+    node = FakeNode(tmp_path / "node")
+    put(node.etc / "vm/mail.conf", f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\nmac = {MAIL.mac[0]}")
+    programs["kc-list"] = f'#!/bin/sh\nexec {shlex.join(node.argv("kc-list"))} "$@"\n'
     for made in ("bin", "srv/images", DEFINITIONS):
         (tmp_path / made).mkdir(parents=True, exist_ok=True)
     for name, text in programs.items():
         (tmp_path / "bin" / name).write_text(text)
         (tmp_path / "bin" / name).chmod(0o755)
-    put(tmp_path / "run/kisscluster/vm/mail/pid", "7")
-    put(tmp_path / "proc/7/cmdline", "\0".join(arguments(MAIL, "/run", ["mail.0"], Volumes([""]))))
-    here = re.sub("/(srv|proc|run|etc/kisscluster)/", lambda found: f"{tmp_path}{found[0]}", lines)
-    subprocess.run(["bash", "-c", here], check=False, env={"PATH": f"{tmp_path}/bin:/usr/bin:/bin"})
+    here = re.sub("/(srv|etc/kisscluster)/", lambda found: f"{tmp_path}{found[0]}", lines)
+    subprocess.run(["bash", "-c", here], check=False, env=node.environment() | {"PATH": f"{tmp_path}/bin:/usr/bin:/bin"})
     called = log.read_text().splitlines() if log.exists() else []
     assert called in ([], ["kc-restore . --as mail2", "kc-configure mail2", "kc-vm-start mail2"])
     return bool(called)

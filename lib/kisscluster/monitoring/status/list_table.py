@@ -2,8 +2,10 @@
 
 from typing import NamedTuple
 
+from kisscluster.base.config import Vm
 from kisscluster.base.definition_text import MIB, size_text
 from kisscluster.base.terminal import print_table
+from kisscluster.hypervisor.hardware import uuid_of
 from kisscluster.hypervisor.usage import Rates
 from kisscluster.monitoring.status.guest_row import GuestRow, Place, State
 
@@ -43,6 +45,11 @@ def _activity(row: Row) -> tuple[str, ...]:
 def print_short(rows: list[Row]) -> None:
     """Scripts read these columns by their position."""
     print_table([(*FIRST, "ADDRESSES"), *((*_first(row), " ".join(row.addresses)) for row in rows)])
+
+
+def print_ids(vms: list[Vm]) -> None:
+    """Scripts read these columns by their position, too."""
+    print_table([("VM", "UUID", "MAC"), *((vm.name, uuid_of(vm), " ".join(vm.mac)) for vm in vms)])
 
 
 def print_long(rows: list[Row], memory: ByNode, groups: dict[str, ByNode]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import redirect_stdout
+from dataclasses import replace
 from functools import cache, wraps
 from io import StringIO
 
@@ -16,6 +17,7 @@ from tests.scenario.search import timed
 from tests.scenario.sim import faults, trial
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.notifier import Notifier
+from tests.scenario.sim.site import SIZES
 from tests.scenario.sim.units import Units
 from tests.scenario.sim.world import World
 
@@ -162,9 +164,20 @@ def test_rehearsal_that_timed_out_restarts_no_guest_in_a_reboot(pair):
 
 
 @on(FENCED)
-def test_guest_that_keeps_writing_uefi_variables_is_restarted_after_three_short_attempts(pair):
+def test_guest_that_keeps_writing_uefi_variables_is_restarted_after_three_attempts(pair):
     pair.play("variables web2 2", "type node2 kc-standby on", 95)
     assert "web2" in pair.runs_on("node1") and pair.world.story().count("stays web2") == 3
+
+
+def test_large_uefi_guest_that_boots_twice_while_its_node_reboots_migrates_live():
+    world = World(vms=("web1",), loads={"web1": replace(SIZES["large"])},
+                  vm_settings={"web1": {"firmware": "uefi", "hardware": "9"}})
+    world.fast()
+    world.obedient = True
+    world.begin()
+    pair, boot = Pair(world), ("variables web1 1", 15, "variables web1 0")
+    pair.play("reboot node1", 10, *boot, 95, *boot, 195)
+    assert "stays web1" in world.story() and pair.runs_on("node2") == {"web1"} and not world.harm.boots
 
 
 @on(UNLIKE)

@@ -145,8 +145,6 @@ class Sender(Migration):
             case Step.STEER:
                 self.note_pause()
                 self.verdict = self.steering.follow(self.statistics, self.budget)
-                if self.unsent_variables() == NEW_VARIABLES:  # the rest of the transfer would be in vain
-                    self.verdict = NEW_VARIABLES
             case Step.SWITCH_OVER:
                 self.note_pause()
                 self.qmp("migrate-continue", state=SWITCHOVER)

@@ -61,6 +61,14 @@ def test_doctor_reports_a_kernel_that_does_not_reboot_after_a_panic(doctor: Doct
     assert "    echo kernel.panic=10 > /etc/sysctl.d/" in doctor.expect(1, "kernel.panic is 0")
 
 
+@pytest.mark.parametrize(("name", "value"), [("warn_limit", 1), ("warn_limit", 100), ("panic_on_warn", 1)])
+def test_doctor_reports_a_kernel_that_panics_after_a_warning(doctor: DoctorNode, name: str, value: int) -> None:
+    doctor.put(f"proc/sys/kernel/{name}", "0\n")
+    assert doctor.call("kc-doctor").returncode == 0
+    doctor.put(f"proc/sys/kernel/{name}", f"{value}\n")
+    assert f"echo kernel.{name}=0 " in doctor.expect(1, f"kernel.{name} is not 0")
+
+
 def test_doctor_reports_lvm_without_a_filter_for_the_guests_disks(doctor: DoctorNode) -> None:
     """A node without LVM needs no filter. The offered command is the one in the manual."""
     program = doctor.base / "bin/lvmconfig"

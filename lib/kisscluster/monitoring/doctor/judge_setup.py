@@ -25,6 +25,10 @@ ALLOW = (
     " > /etc/ssh/sshd_config.d/kisscluster.conf && systemctl reload ssh.service"
 )
 SSH_PORT = "/etc/ssh/ssh_config.d/port.conf"
+# Linux 6.12 warns when DRBD unfreezes a disk. Any limit is reached at some time, because other warnings count too
+WARNING_LIMITS = ("panic_on_warn", "warn_limit")
+FATAL_WARNING = "kernel.{} is not 0, so a harmless warning of DRBD can make this node panic in a failover"
+SET_TO_ZERO = "echo kernel.{0}=0 | tee /etc/sysctl.d/zz-kisscluster-{0}.conf | sysctl -p -"  # the last file wins
 # QUESTIONS reads a value. GOOD has the pattern that it must match, the message and the fix
 QUESTIONS = {
     "target": "systemctl show --value --property=UnitFileState kisscluster.target",
@@ -37,6 +41,7 @@ GOOD = {
     "drbd_service": ("(?!enabled).*", "drbd.service is enabled", "systemctl disable drbd.service"),
     "watchdog": ("(?!0).+", "systemd does not use the watchdog", WATCHDOG),
     "panic": ("(?!0).+", "kernel.panic is 0", PANIC),
+    **{name: ("0", FATAL_WARNING.format(name), SET_TO_ZERO.format(name)) for name in WARNING_LIMITS},
     "clock": ("yes", "the clock is not synchronised", "timedatectl set-ntp true"),
     "notify": ("yes", "notifications cannot be sent: there is no mail server, or no hook", "apt install postfix"),
     "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),

@@ -12,7 +12,7 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import secret
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 from kisscluster.monitoring.doctor.bridges import Link, managed_twice
-from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, Setup
+from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, WARNING_LIMITS, Setup
 from kisscluster.monitoring.drbd_module import NEEDED
 from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status.differing_files import differences
@@ -63,6 +63,7 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
     return {
         **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
         "panic": root.read("proc/sys/kernel/panic"),
+        **{name: value for name in WARNING_LIMITS if (value := root.read(f"proc/sys/kernel/{name}"))},
         "drbd": drbd_version,
         "notify": {True: "yes", False: "no", None: None}[can_notify(config)],
     }

@@ -1,6 +1,7 @@
 """kc-restore --all on a new pair."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.backup.pair import guest_list
 from tests.cli.marks import needs_root
 from tests.cli.node import put
 from tests.cli.small_pair import SmallPair
@@ -316,7 +318,7 @@ def test_plan_refuses_a_guest_for_which_kc_configure_finds_no_room(new: SmallPai
     assert "web2: from" in done.stderr and not (new.node.etc / "definitions").exists()
 
 
-@pytest.mark.parametrize("way_out", ["again", "on the peer", "do without"])
+@pytest.mark.parametrize("way_out", ["again", "on the peer", "retired later", "do without"])
 def test_status_names_the_guests_that_an_interrupted_restore_has_left_out(new: SmallPair, way_out: str) -> None:
     def warnings() -> list[dict[str, str]]:
         problems = json.loads(new.node.call("kc-status", "--json").stdout)["problems"]
@@ -331,6 +333,14 @@ def test_status_names_the_guests_that_an_interrupted_restore_has_left_out(new: S
         new.must(*warning["command"].split(), "--yes")
     elif way_out == "on the peer":
         new.create("web1")
+    elif way_out == "retired later":
+        [uuid] = [one.uuid for one in guest_list.parse("", (new.node.lib / "restored/guests.yml").read_bytes())
+                  if one.name == "web1"]
+        entry = new.node.lib / f"register/uuid.{uuid}"
+        put(entry, "web1")
+        os.utime(entry, (0, 0))
+        assert warnings(), "it was retired before the restore"
+        entry.touch()
     else:
         subprocess.run(warning["text"].split("`")[1], shell=True, check=True)
     assert not warnings()

@@ -138,3 +138,12 @@ def test_row_of_a_halted_guest_names_that(node: FakeNode, fact: str, index: int)
     [wrong] = json.loads(node.call("kc-status", "--json").stdout)["vms"][index]["wrong"]
     assert "halted, QEMU reports io-error" in wrong
     assert re.search(rf"(?m)^  web{index + 1} .* halted$", node.call("kc-status").stdout)
+
+
+def test_status_shows_a_snapshot_on_the_peer_while_that_is_alive(node: FakeNode) -> None:
+    make_healthy(node)
+    node.facts({"peer/local/snapshot/web2": ""})
+    assert re.search(r"web2 .* snapshot on node2\n", node.call("kc-status").stdout)
+    assert [vm["peer_snapshot"] for vm in json.loads(node.call("kc-status", "--json").stdout)["vms"]] == [False, True]
+    node.links(DEAD)
+    assert "snapshot" not in node.call("kc-status").stdout

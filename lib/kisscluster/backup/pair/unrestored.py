@@ -29,4 +29,10 @@ def _missing(local: LocalNode, awaited: list[guest_list.Member]) -> list[str]:
     current, listed = guests(local), {member.name for member in awaited}
     renamed = {guest.uuid for name, guest in current.items() if name not in listed}
     absent = [member for member in awaited if member.name not in current and member.uuid not in renamed]
-    return [member.name for member in absent if member.store]
+    return [member.name for member in absent if member.store and not _was_retired_since(local, member)]
+
+
+def _was_retired_since(local: LocalNode, member: guest_list.Member) -> bool:
+    """kc-configure registers the UUID of a guest that it retires. An older entry may stem from a trial restore."""
+    retired = local.state.age(Var.REGISTER / f"uuid.{member.uuid}")
+    return retired is not None and retired < (local.state.age(Var.RESTORE_AWAITED) or 0)

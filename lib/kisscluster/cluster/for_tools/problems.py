@@ -16,6 +16,7 @@ STANDALONE = "StandAlone"
 UNSEEN = "unseen"  # the topic of what only root can check
 LEAVING = "this node is shutting down, and starts no guest"
 SHUTDOWN_CONTINUES = "this node is shutting down, and continues with that: see kc-status again after its boot"
+REPORT_DELAY = 5.0  # seconds for the peer's new report, after a change of DRBD's state here has voided its last one
 HALF_FENCED = problem("fences:one")
 
 
@@ -210,7 +211,7 @@ def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
             return problem("apart:leaving", vm.name)
         if drbd.connection == STANDALONE:
             return problem("apart:standalone", vm.name)
-        if node.alive and vm.peer.drbd is None:
+        if node.alive and vm.peer.drbd is None and vm.drbd_age >= REPORT_DELAY:
             return problem("resource:down", vm.name, PEER, node=PEER)
         if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE:
             return problem("apart:standalone", vm.name, PEER)

@@ -69,6 +69,7 @@ class GuestRow(NamedTuple):
     differs: str
     older: bool
     snapshot: SnapshotState | None
+    peer_snapshot: bool
     unproven: str
     backup: int
     compared: int
@@ -159,6 +160,7 @@ def guest_row(
         differs="" if node.missing else differs(local, vm, lacking),
         older=older,
         snapshot=snapshots.read(local.run, local.state, vm.name),
+        peer_snapshot=node.alive and vm.peer.snapshot and not vm.me.running,
         unproven=never_booted(local, conf),
         backup=backed_up(local, conf),
         compared=last_compared(local, vm.name),

@@ -37,7 +37,7 @@ def print_screen(config: Config, seen: Overview) -> None:
     for label, text in (*pair_lines(config, seen), *job_lines(seen.vms)):
         print(f"  {label:10}{printable(text)}")
     table = [("VM", "HOME", "RUNS ON", "DRBD", "ROLE", "DISKS", "")]
-    table += [(row.name, row.home, row.runs_on, *row.drbd_columns, _remark(row, seen)) for row in seen.vms]
+    table += [(row.name, row.home, row.runs_on, *row.drbd_columns, _remark(row, seen, config.peer.name)) for row in seen.vms]
     print_table(table)
     show_problems(seen.listed)
 
@@ -80,8 +80,8 @@ def longest_ago(times: dict[str, int]) -> str:
     return f"{len(done)} of {len(times)} guests; oldest: {oldest}, {clock.format_time(times[oldest], '%Y-%m-%d')}"
 
 
-def _remark(row: GuestRow, seen: Overview) -> str:
-    snapshot = _snapshot(**snapshots.summary(row.snapshot))
+def _remark(row: GuestRow, seen: Overview, peer: str) -> str:
+    snapshot = f"snapshot on {peer}" if row.peer_snapshot else _snapshot(**snapshots.summary(row.snapshot))
     progress = resync.guest_text(seen.resyncs.guests.get(row.name))
     unseen = f"may run on {row.may_run_on}" if row.may_run_on else ""
     if row.stopped:

@@ -53,6 +53,7 @@ def _guest(row: GuestRow, seen: Overview) -> dict[str, object]:
         "wrong": [item.full_text for item in row.problems],
         "older": row.older,
         "snapshot": snapshots.summary(row.snapshot),
+        "peer_snapshot": row.peer_snapshot,
         "backup": row.backup,
         "compared": row.compared,
         "booted": row.booted,

@@ -106,7 +106,7 @@ def test_replacing_a_failed_disk_is_advised_only_if_the_other_copy_is_complete(
 
 
 def test_status_suggests_kc_adjust_on_the_peer_if_its_drbd_resource_is_down() -> None:
-    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True), "")
+    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=60), "")
     assert (found.topic, found.command, found.there) == ("resource", "kc-adjust -v web1", PEER)
     assert not any(one.topic == "resource" for one in problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), ""))
 
@@ -169,3 +169,8 @@ def test_status_suggests_kc_adjust_for_disconnected_copies_and_names_the_node_to
         line: str, peers: str | None, there: str) -> None:
     [item] = problems.vm_problems(f.node(), f.vm(line, f.copy(peers), running=True), "")
     assert (item.topic, item.command, item.there) == ("apart", "kc-adjust -v web1", there)
+
+
+def test_peers_disk_does_not_count_as_down_while_its_report_may_be_late() -> None:
+    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=0.5), "")
+    assert found.topic == "apart"

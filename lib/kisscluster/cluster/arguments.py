@@ -2,11 +2,12 @@
 
 import argparse
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Protocol
 
 from kisscluster.base.cli import Call, Command, read_by_journal
-from kisscluster.base.config import Resource, UnreadableVm, Vm, load_vm
+from kisscluster.base.config import Resource, UnreadableVm, Vm, load_vm, vm_names
 from kisscluster.base.config_cache import load_cache
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import expected_name
@@ -74,18 +75,36 @@ def _warn_of_last_valid_version(call: Call, error: str) -> None:
         call.warn(line)
 
 
-def named_vm(call: Call, local: LocalNode) -> Vm:
+@contextmanager
+def _explaining_unknown_guest(local: LocalNode, name: str) -> Iterator[None]:
     try:
-        return edited_vm(call, local)
+        yield
     except Failure as failure:
-        vm = good_vm(local, checked_vm_name(call.options.vm))
+        if not os.access(local.config.vm_folder, os.R_OK) or name in (names := vm_names(local.config)):
+            raise
+        from difflib import get_close_matches  # not for a failover
+
+        nearest = get_close_matches(name, names, 1)
+        advice = f"did you mean {nearest[0]}?" if nearest else "see kc-list"
+        raise Failure(failure.status, f"there is no guest {name} in {local.config.vm_folder}; {advice}") from None
+
+
+def named_vm(call: Call, local: LocalNode) -> Vm:
+    name = checked_vm_name(call.options.vm)
+    try:
+        return load_vm(local.config, name)
+    except Failure as failure:
+        with _explaining_unknown_guest(local, name):
+            vm = good_vm(local, name)
         _warn_of_last_valid_version(call, str(failure).split("\n")[0])
         return vm
 
 
 def edited_vm(call: Call, local: LocalNode) -> Vm:
     """Load the guest without the last good version as a fallback, so that errors in its file are reported."""
-    return load_vm(local.config, checked_vm_name(call.options.vm))
+    name = checked_vm_name(call.options.vm)
+    with _explaining_unknown_guest(local, name):
+        return load_vm(local.config, name)
 
 
 def vm_or_unknown(call: Call) -> Resource:

@@ -47,3 +47,10 @@ def test_options_meant_for_systemd_units_are_refused_in_a_shell_while_the_guest_
         assert "ip -force -batch -" in node.called()
         process.kill()
     assert node.call("kc-vm-stop", "--ended", "web1", SYSTEMD_EXEC_PID="").returncode == 0
+
+
+@pytest.mark.parametrize("command", ["adjust", "backup", "compare", "console", "migrate", "promote", "rehearse",
+                                     "rollback", "snapshot", "vm-start", "vm-stop"])
+def test_mistyped_guest_gets_the_nearest_name(node: FakeNode, command: str) -> None:
+    done = node.call(f"kc-{command}", "wbe2", SYSTEMD_EXEC_PID="")
+    assert done.returncode == 78 and f"there is no guest wbe2 in {node.etc}/vm; did you mean web2?" in done.stderr

@@ -150,6 +150,9 @@ class Definition:
         if missing := [key for key in REQUIRED if key not in self.values]:
             yield self.error(f"key{'s' if len(missing) > 1 else ''} {', '.join(missing)}: missing")
         for key in filter(self.values.__contains__, VM):
+            if self.values[key] is None:
+                yield self.error(f"key {key}: the value is missing: add one, or remove the line", key)
+                continue
             try:
                 conf_text.line(key, self.values[key])
             except ValueError as error:

@@ -28,6 +28,7 @@ from tests.unit.effort import computes_at_most
         ({"disks": ["1G", "1G"], "backup_skip": [2]}, "key backup_skip, value [2]: it has no disk 2: expected"),
         ({"disks": ["1G", "1G"], "backup_skip": [0, 1]}, "that leaves out every disk"),
         ({"clock": {"utc": 1}}, "put it in quotes"),
+        ({"stop_timeout": None}, "key stop_timeout: the value is missing"),
         ({"vnc": False}, "put it in quotes"),
         ({"clock": "local"}, "key clock, value 'local': expected utc or localtime"),
         ({"node": "node3"}, "key node, value 'node3': expected node1 or node2"),

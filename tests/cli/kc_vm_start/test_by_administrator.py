@@ -106,3 +106,14 @@ def test_peers_guest_starts_here_if_only_this_node_has_an_up_to_date_disk(node: 
     with node.qemu(vm="web2"):
         assert node.call("kc-vm-start", "web2").returncode == 0
     assert "systemctl start kc-vm@web2.service" in node.called()
+
+
+@pytest.mark.parametrize(("running", "warns"), [([], False), (["web2"], True), (["web1", "web2"], False)])
+def test_vm_start_warns_if_it_passes_the_memory_limit(node: FakeNode, running: list[str], warns: bool) -> None:
+    conf, meminfo = node.etc / "kisscluster.conf", node.base / "meminfo"
+    conf.write_text(f"reserve = 800\n{conf.read_text()}")
+    meminfo.write_text("MemTotal: 1024000 kB\n")
+    node.facts({f"local/running/{vm}": "" for vm in running})
+    with node.qemu():
+        done = node.call("kc-vm-start", "web1", KC_MEMINFO=str(meminfo))
+    assert (done.returncode, "warning: web1: starting it although node1 has no memory" in done.stderr) == (0, warns)

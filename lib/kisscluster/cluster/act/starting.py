@@ -14,6 +14,7 @@ from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
 from kisscluster.cluster.for_tools import empty_disk
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu
 
@@ -104,6 +105,18 @@ def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
         raise Failure(status, f"{facts.name}: {reason}")
 
 
+def warn_of_memory(call: Call, local: LocalNode, vm: Vm) -> None:
+    """The limit holds back only automatic starts."""
+    from kisscluster.cluster.decide.memory import least  # not for a failover
+    from kisscluster.cluster.decide.start_order import memory_refusal
+    from kisscluster.cluster.observe.capacity import node_capacity
+
+    running = local.run.names(Run.RUNNING)
+    used = sum(least(other.memory) for other in known_vms(local)[0] if other.name in running)
+    if vm.name not in running and (why := memory_refusal(least(vm.memory), used, node_capacity(local).memory)):
+        call.warn(f"{vm.name}: starting it although {why}; the kernel may kill a guest")
+
+
 def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here.
 
@@ -129,6 +142,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)
+    warn_of_memory(call, local, vm)
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if call.dry:

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import socket
 from pathlib import Path
 
 import pytest
@@ -30,6 +31,7 @@ def test_all_backs_up_the_guests_of_both_nodes_except_those_without_a_store(pair
     assert not os.listdir(store)
     made = json.loads(pair.must("kc-backup", "--all", "--json").stdout)["vms"]
     assert {one["vm"]: one["backup"] for one in made} == {"web1": str(*store.glob("web*")), "web2": "there"}
+    assert {one["vm"]: one["node"] for one in made} == {"web1": "node1", "web2": "node2"}
 
 
 def test_all_continues_after_a_failure_and_names_each_guest_without_a_backup(pair: SmallPair, store: Path) -> None:
@@ -66,3 +68,15 @@ def test_dry_run_names_the_deletions_of_both_nodes_and_of_the_saved_pair(
     assert set(map(Path, named)) == {*first, Path("/there")} and first < (before := set(store.iterdir()))
     pair.must("kc-backup", "--all")
     assert before - set(store.iterdir()) == first
+
+
+def test_end_of_a_typed_backup_is_logged(pair: SmallPair, store: Path) -> None:
+    path = pair.node.base / "root/dev/log"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as log:
+        log.bind(str(path))
+        pair.must("kc-backup", "web1")
+        assert log.recv(4096).decode() == f"<29>kc-backup: web1: backed up to {next(store.glob('web1_*'))}"
+        pair.program("qemu-img", "#!/bin/sh\nexit 1")
+        assert pair.node.call("kc-backup", "web1").returncode
+        assert log.recv(4096).startswith(b"<29>kc-backup: web1: kc-backup has failed: ")

@@ -165,7 +165,7 @@ def test_rehearsal_that_timed_out_restarts_no_guest_in_a_reboot(pair):
 
 @on(FENCED)
 def test_guest_that_keeps_writing_uefi_variables_is_restarted_after_three_attempts(pair):
-    pair.play("variables web2 2", "type node2 kc-standby on", 95)
+    pair.play("variables web2 2", "type node2 kc-standby on", 200)
     assert "web2" in pair.runs_on("node1") and pair.world.story().count("stays web2") == 3
 
 
@@ -182,7 +182,7 @@ def test_large_uefi_guest_that_boots_twice_while_its_node_reboots_migrates_live(
 
 @on(UNLIKE)
 def test_failback_is_repeated_until_the_guest_writes_no_more_uefi_variables(pair):
-    pair.play("reboot node2", 15, "variables web2 0.5", 140)
+    pair.play("reboot node2", 15, "variables web2 0.5", 180)
     assert pair.world.story().count("stays web2") > 3
     pair.play("variables web2 0", 40)
     assert pair.runs_on("node2") == {"web2"} and not pair.world.harm.boots

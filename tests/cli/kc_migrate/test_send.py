@@ -101,6 +101,25 @@ def test_guest_continues_on_the_sender_if_it_writes_uefi_variables_during_the_mi
     assert (node.run / "migration/web1").read_text().startswith("failed: it wrote UEFI" if writes else "handed over")
 
 
+def test_migration_is_cancelled_if_the_guest_is_paused_after_it_wrote_uefi_variables(node: FakeNode) -> None:
+    transfer = iter(["active"] * 3)
+
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "query-named-block-nodes":
+            return [{"node-name": "variables", "write_threshold": 0}]
+        if command == "query-status" and fake.was_asked("migrate"):
+            return {"status": "paused"}
+        is_sending = command == "query-migrate" and fake.was_asked("migrate")
+        return sender(next(transfer, "failed") if is_sending else "active")(command, fake)
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("firmware = uefi\n")
+    begin_migration(node)
+    peer_finishes(node, PRIMARY)
+    with fake_qemu(node, answer), node.beating():
+        node.call("kc-migrate", "--direct", "web1")
+    assert (node.run / "migration/web1").read_text().startswith("failed: it wrote UEFI")
+
+
 def test_migration_sender_reports_a_paused_guest_to_the_receiver(node: FakeNode) -> None:
     mark, reported = node.run / "local/paused/web1", []
 

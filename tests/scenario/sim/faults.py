@@ -117,6 +117,9 @@ def _load(world: World, vm: str, rate: str) -> None:
 
 
 def _variables(world: World, vm: str, seconds: str) -> None:
+    for machine in world.machines.values():
+        if (guest := machine.guests.get(vm)) and guest.watched:
+            guest.wrote_variables()  # QEMU remembers the writes so far
     world.variable_writes[vm] = float(seconds)
 
 

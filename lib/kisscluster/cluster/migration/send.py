@@ -145,6 +145,9 @@ class Sender(Migration):
             case Step.STEER:
                 self.note_pause()
                 self.verdict = self.steering.follow(self.statistics, self.budget)
+                is_paused = self.call.run.has(Run.STAYS_PAUSED / self.name)  # so it cannot be taken back at the end
+                if is_paused and self.unsent_variables() == NEW_VARIABLES:
+                    self.verdict = NEW_VARIABLES
             case Step.SWITCH_OVER:
                 self.note_pause()
                 self.qmp("migrate-continue", state=SWITCHOVER)

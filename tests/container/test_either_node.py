@@ -5,6 +5,7 @@ import os
 import re
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -20,11 +21,12 @@ from tests.lab.pair import NODES
 pytestmark = pytest.mark.hours
 
 RELEASE = "1a27b63a"  # 0.7, which has no --anywhere
+WITHOUT_DESTINATION = "ef8c5f74"  # 0.8
 
 
 @pytest.fixture
 def pair() -> Iterator[ContainerPair]:
-    with closing(ContainerPair(package.deb(), ["sudo"])) as made:
+    with closing(ContainerPair(package.deb(), ["sudo", "fish"])) as made:
         setup.write_config(made, DISKS, **setup.SETTINGS, backup=STORE)
         for node in NODES:
             made.run(node, f"mkdir -p {STORE}")
@@ -83,7 +85,8 @@ def test_guest_of_the_peer_is_managed_from_this_node(pair: ContainerPair, prompt
     assert "continuing on node2" in typed(prompt, "kc-vm-start web2")
     pair.wait(lambda: runs(pair, "web2", "node2") and ready(pair), 60, "web2 runs again")
 
-    assert "running=node1" in typed(prompt, "kc-migrate web2", question="Type yes")
+    assert "or add --to node1" in typed(prompt, "kc-migrate web2", 1)
+    assert "running=node1" in typed(prompt, "kc-migrate web2 --to node1")
     pair.wait(lambda: runs(pair, "web2", "node1"), 30, "web2 writes on node1")
 
 
@@ -121,3 +124,44 @@ def test_backup_reaches_an_older_peer_on_either_network_or_fails_soon(pair: Cont
     pair.power_off("node2")
     wait_for(pair, "kc-status | grep 'node2 is dead'")
     assert re.search("web2 (ran on node2, which is silent|does not run)", fails_soon(1))
+
+
+def migrations(pair: ContainerPair) -> int:
+    return sum(pair.run(node, "journalctl --sync; journalctl -o cat").stdout.count("web2: to the peer while running")
+               for node in NODES)
+
+
+def test_destination_that_is_typed_on_both_nodes_at_once_moves_the_guest_once(pair: ContainerPair) -> None:
+    for count, destination in enumerate([*NODES, *NODES], 1):
+        line = f"kc-migrate web2 --to {destination}"
+        with ThreadPoolExecutor() as pool:
+            at_once = list(pool.map(pair.run, NODES, [line] * 2, [120] * 2))
+        repeated = [pair.run(node, line, 120) for node in NODES]
+        assert {done.stdout for done in at_once + repeated} == {f"vm=web2 running={destination}\n"}
+        pair.wait(lambda node=destination: runs(pair, "web2", node) and ready(pair), 30, "web2 writes there")
+        assert migrations(pair) == count
+    done = pair.run("node1", "kc-migrate web2 --to node3", check=False)
+    assert done.returncode == 2 and "expected node1 or node2" in done.stderr
+
+
+@pytest.mark.parametrize("is_older", [False, True], ids=["same version", "0.8"])
+def test_destination_works_through_sudo(pair: ContainerPair, prompt: Terminal, is_older: bool) -> None:
+    if is_older:
+        copy_package(pair, "node2", package.released(WITHOUT_DESTINATION))
+        pair.run("node2", "dpkg -i /tmp/new.deb", 120)
+        wait_for(pair, "grep -x 0.8 /run/kisscluster/peer/local/version && kc-migrate -n web1")
+    pair.run("node1", "useradd anna && echo 'anna ALL=NOPASSWD:SETENV: ALL' > /etc/sudoers.d/anna")
+    for destination in ("node1", "node1", "node2", "node2"):
+        line = f"runuser -u anna -- sudo -E kc-migrate web2 --to {destination}"
+        assert f"running={destination}" in typed(prompt, line)
+        pair.wait(lambda node=destination: runs(pair, "web2", node), 30, "web2 writes there")
+    assert migrations(pair) == 2
+
+
+def test_commands_reach_a_peer_whose_root_has_fish(pair: ContainerPair, prompt: Terminal) -> None:
+    pair.run("node2", "usermod --shell /usr/bin/fish root")
+    back_up(pair, prompt)
+    assert re.search(rf"node2 +web2: backed up to {STORE}/web2_", pair.run("node1", "kc-log web2", 60).stdout)
+    pair.run("node1", "kc-snapshot --anywhere web2", 60)
+    wait_for(pair, "kc-status | grep 'web2 .*snapshot on node2'")
+    assert "vm=web2" in pair.run("node1", "kc-restore --yes web2", 300).stdout

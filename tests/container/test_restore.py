@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.terminal import on_terminal
 from tests.container.checks import run_failover_once
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import STORE, renew_without_guests
@@ -22,6 +24,10 @@ pytestmark = pytest.mark.hours  # CI has cli/kc_restore
 
 MIB = 48  # of shop's disk; enough for a kill to find it half written
 OVERWRITTEN, SAVED = b"?" * 4096, b"!" * 4096
+HELD_COPY = """#!/bin/sh
+case $* in *convert*) touch /tmp/copying; until test -e /tmp/dropped; do sleep 0.1; done ;; esac
+exec /usr/bin/qemu-img "$@"
+"""
 
 
 def disks(pair: ContainerPair, vm: str) -> list[bytes]:
@@ -176,3 +182,39 @@ def assert_stays_down(pair: ContainerPair) -> None:
     end = time.monotonic() + 5
     while time.monotonic() < end:
         assert running_on(pair, "shop") == []
+
+
+def drop_connection_during(pair: ContainerPair, line: str, writer: str) -> None:
+    """Log in from node2 to node1, start `line` under nohup, and end the connection while `writer` copies a disk."""
+
+    def holds(test: str, node: str = "node1") -> bool:
+        return not pair.run(node, test, check=False).returncode
+
+    pair.run("node1", "rm -f /root/status")
+    with on_terminal(pair.nodes["node2"].login_shell(), os.environ) as prompt:
+        prompt.expect("# ")
+        prompt.type("ssh 10.0.0.1\n")
+        prompt.expect("root@node1")
+        prompt.enter(f"nohup sh -c '{line}; echo $? > status' & sleep 600 & echo $! > unprotected")
+        prompt.status()
+        wait(lambda: holds("test -e /tmp/copying", writer), 120, "the command is at work")
+        prompt.type("\r~.")
+        wait(lambda: holds("test ! -e /proc/$(cat /root/unprotected)"), 30, "the shell has sent SIGHUP to its jobs")
+    pair.run(writer, "touch /tmp/dropped")
+    wait(lambda: holds("test -s /root/status"), 600, "the command has ended")
+    assert holds("grep -x 0 /root/status"), pair.run("node1", "cat /root/nohup.out").stdout
+
+
+def test_restore_and_configure_under_nohup_complete_after_their_connection_is_dropped(pair: ContainerPair) -> None:
+    """Each is held where it writes a disk. For kc-configure that is on the peer, so Ansible's ssh is running."""
+    for node in NODES:
+        pair.write(node, "/usr/local/bin/qemu-img", HELD_COPY, 0o755)
+    drop_connection_during(pair, f"kc-restore --yes {STORE}/shop_*", "node1")
+    image = image_of(pair)
+    assert all(disk.startswith(image) for disk in disks(pair, "shop"))
+
+    pair.run("node1", "scp /root/shop.raw 10.0.0.2:")
+    pair.write("node1", f"{DEFINITIONS}/vm/mail.yml", f"node: node2\ndisks: [{MIB}M]\nimport: /root/shop.raw\n")
+    drop_connection_during(pair, "kc-configure", "node2")
+    wait(lambda: running_on(pair, "mail") == ["node2"], 30, "mail runs")
+    pair.run("node2", f"test -e {DEFINITIONS}/vm/mail.yml")

@@ -11,7 +11,7 @@ from kisscluster.backup.pair_id import pair_id
 from kisscluster.backup.policy import policy_of
 from kisscluster.backup.retention import surplus
 from kisscluster.backup.stopped_rules import stop_mark
-from kisscluster.backup.store.contents import Contents, former_names, guest_of, labelled, opened, uuid_of
+from kisscluster.backup.store.contents import Contents, former_names, guest_of, labelled, opened
 from kisscluster.backup.store.find_backup import Chosen
 from kisscluster.backup.store.label import pair_name
 from kisscluster.backup.store.names import moment
@@ -25,6 +25,7 @@ from kisscluster.cluster.arguments import checked_vm_name
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.hypervisor.hardware import uuid_of
 
 
 def _again(chosen: Chosen, name: str) -> str:

@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from kisscluster.backup.nightly import last_backup
 from kisscluster.backup.policy import PERIOD, policy_of
-from kisscluster.backup.store.contents import uuid_of
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.restic import without_password
 from kisscluster.base.exits import Exit, Failure
@@ -15,6 +14,7 @@ from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
+from kisscluster.hypervisor.hardware import uuid_of
 
 MAX_TIMES = 24  # of day
 TIMES = re.compile(rf"(([01][0-9]|2[0-3]):[0-5][0-9]( |\Z)){{0,{MAX_TIMES}}}")

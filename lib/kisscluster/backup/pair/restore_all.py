@@ -19,7 +19,7 @@ from kisscluster.backup.pair.preflight import without_room
 from kisscluster.backup.pair_id import store_pair_id
 from kisscluster.backup.policy import policy_of
 from kisscluster.backup.restore import Restore, restore, start
-from kisscluster.backup.store.contents import Contents, guests, uuid_of
+from kisscluster.backup.store.contents import Contents, guests
 from kisscluster.backup.store.find_backup import check_newest, choose, definition_of, offering
 from kisscluster.backup.store.label import pair_name
 from kisscluster.backup.store.restic import without_password
@@ -35,6 +35,7 @@ from kisscluster.base.state import as_value, is_vm_name, printable
 from kisscluster.base.state_names import Flags, Lock, Var
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.hypervisor.hardware import uuid_of
 
 COMMAND = "kc-restore --all"
 NEVER_SAVED = "never had a backup: create it anew; its definition is among the saved settings"

@@ -28,17 +28,13 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.cluster.peer_ssh import log_in
-from kisscluster.hypervisor.hardware import identity
+from kisscluster.hypervisor.hardware import uuid_of
 
 CLOCK_TIMEOUT = 30.0
 
 
 def has_ntp_time() -> bool:
     return run(["timedatectl", "show", "--value", "-pNTPSynchronized"], CLOCK_TIMEOUT).stdout.strip() == "yes"
-
-
-def uuid_of(vm: Vm) -> str:
-    return identity(vm.identity or vm.name)
 
 
 def former_names(local: LocalNode, vm: Vm) -> set[str]:

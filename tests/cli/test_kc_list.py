@@ -62,7 +62,7 @@ def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode
                      "addresses": ["192.0.2.31", "2001:db8::31"], "disks": [], "cpu_percent": None, "disk_rate": None,
                      "network_rate": None, "may_run_on": ""}]
     asked = Path(pair.base / "asked").read_text()
-    assert " root@10.0.0.2 " in asked and asked.endswith(" kc-list --here --json\n")
+    assert " root@10.0.0.2 " in asked and asked.endswith(" kc-list --here --json'\n")
 
 
 @pytest.mark.parametrize("script", ["echo kc-list: not found >&2; exit 127", "echo '[]'", "echo '{\"vms\": [7]}'"])

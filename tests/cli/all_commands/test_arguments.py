@@ -19,10 +19,10 @@ def test_invalid_guest_name_is_a_usage_error(command: str, name: str, node: Fake
 
 
 @pytest.mark.parametrize("command", [name for name in TAKE_A_GUEST if name != "kc-demote"])
-def test_unknown_guest_gives_exit_78_and_the_error_names_its_configuration_file(command: str, node: FakeNode) -> None:
-    done = node.call(command, "nosuch")
+def test_unknown_guest_gives_exit_78_and_the_error_suggests_the_nearest_name(command: str, node: FakeNode) -> None:
+    done = node.call(command, "wbe2")
     assert done.returncode == 78
-    assert "nosuch.conf" in done.stderr
+    assert f"there is no guest wbe2 in {node.etc}/vm; did you mean web2?" in done.stderr
     assert node.called() == []
 
 
@@ -47,10 +47,3 @@ def test_options_meant_for_systemd_units_are_refused_in_a_shell_while_the_guest_
         assert "ip -force -batch -" in node.called()
         process.kill()
     assert node.call("kc-vm-stop", "--ended", "web1", SYSTEMD_EXEC_PID="").returncode == 0
-
-
-@pytest.mark.parametrize("command", ["adjust", "backup", "compare", "console", "migrate", "promote", "rehearse",
-                                     "rollback", "snapshot", "vm-start", "vm-stop"])
-def test_mistyped_guest_gets_the_nearest_name(node: FakeNode, command: str) -> None:
-    done = node.call(f"kc-{command}", "wbe2", SYSTEMD_EXEC_PID="")
-    assert done.returncode == 78 and f"there is no guest wbe2 in {node.etc}/vm; did you mean web2?" in done.stderr

@@ -65,7 +65,8 @@ BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
     (BUSY,
      "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2 --to node2"),
     (BUSY | MAINTENANCE,
-     "too busy to migrate, goes home after kc-maintenance off; to move it now, slowed down: kc-migrate web2 --to node2"),
+     "too busy to migrate, goes home after kc-maintenance off; "
+     "to move it now, slowed down: kc-migrate web2 --to node2"),
     (BUSY | UNREADY, "goes home once node2 can start it"),
     (BY_HAND | UNREADY, "moved by hand; to bring it home once node2 can start it: kc-migrate web2 --to node2"),
 ])

@@ -83,7 +83,8 @@ def run_recipe(tmp_path: Path, lines: str) -> bool:
         (tmp_path / "bin" / name).write_text(text)
         (tmp_path / "bin" / name).chmod(0o755)
     here = re.sub("/(srv|etc/kisscluster)/", lambda found: f"{tmp_path}{found[0]}", lines)
-    subprocess.run(["bash", "-c", here], check=False, env=node.environment() | {"PATH": f"{tmp_path}/bin:/usr/bin:/bin"})
+    variables = node.environment() | {"PATH": f"{tmp_path}/bin:/usr/bin:/bin"}
+    subprocess.run(["bash", "-c", here], check=False, env=variables)
     called = log.read_text().splitlines() if log.exists() else []
     assert called in ([], ["kc-restore . --as mail2", "kc-configure mail2", "kc-vm-start mail2"])
     return bool(called)

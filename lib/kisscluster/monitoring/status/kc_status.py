@@ -37,7 +37,8 @@ def print_screen(config: Config, seen: Overview) -> None:
     for label, text in (*pair_lines(config, seen), *job_lines(seen.vms)):
         print(f"  {label:10}{printable(text)}")
     table = [("VM", "HOME", "RUNS ON", "DRBD", "ROLE", "DISKS", "")]
-    table += [(row.name, row.home, row.runs_on, *row.drbd_columns, _remark(row, seen, config.peer.name)) for row in seen.vms]
+    for row in seen.vms:
+        table.append((row.name, row.home, row.runs_on, *row.drbd_columns, _remark(row, seen, config.peer.name)))
     print_table(table)
     show_problems(seen.listed)
 

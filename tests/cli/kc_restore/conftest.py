@@ -51,7 +51,7 @@ def peer(node: FakeNode) -> Path:
     etc = node.base / "node2/etc"
     (etc / "vm").mkdir(parents=True)
     places = f"s,{node.etc},{etc},g; s,{node.run},{etc},g"
-    script = f'#!/bin/sh\nfor line; do :; done\neval "$(echo "$line" | sed "{places}")"\n'
+    script = f'#!/bin/sh\nfor line; do :; done\neval "$(printf %s "$line" | sed "{places}")"\n'
     (node.base / "bin/ssh").write_text(script)
     return etc
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.bad_images import files, flip
+from tests.cli.node import LOG_IN
 from tests.cli.stores import Site
 
 FOLDER = pytest.mark.parametrize("kind", ["folder"])
@@ -121,7 +122,7 @@ def test_restore_accepts_an_edited_image_only_from_the_current_folder_and_under_
     """The recipe for a clone runs virt-sysprep in the backup's folder."""
     folder = make_backup(site)
     subprocess.run(["qemu-io", "-c", "write -P 7 2M 64k", folder / "disk0.qcow2"], check=True, capture_output=True)
-    (site.node.base / "bin/ssh").write_text("#!/bin/sh\n")
+    (site.node.base / "bin/ssh").write_text(f"#!/bin/sh\n{LOG_IN}\n")
     monkeypatch.chdir(folder)
     done = site.restore("-n", ".", "--as", "mail")
     assert done.returncode == 0 and "disk0.qcow2 was changed after the backup" in done.stderr, done.stderr

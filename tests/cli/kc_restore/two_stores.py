@@ -10,7 +10,7 @@ PEER_SSH = """\
 for line; do :; done
 case " $* " in {silent}) echo "Connection timed out" >&2; exit 255 ;; esac
 echo Welcome; echo Welcome >&2; printf 'to node2: '
-eval "$(echo "$line" | sed "s,{here},{there},g; s,/etc/fstab,{there}/fstab,")"
+eval "$(printf %s "$line" | sed "s,{here},{there},g; s,/etc/fstab,{there}/fstab,")"
 """
 
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FAILED_FROZEN, FROZEN, PRIMARY, PRIMARY_ALONE, SECONDARY
-from tests.cli.node import DEAD, DRBDADM_WRAPPER, put
+from tests.cli.node import DEAD, DRBDADM_WRAPPER, LOG_IN, put
 
 FAILED = "Connected Primary/Secondary Diskless/UpToDate r"
 APART = "StandAlone Secondary/Unknown {}/DUnknown r".format
@@ -150,7 +150,7 @@ def test_half_never_discards_the_newest_copy_without_a_split_brain(split, names)
 
 
 def test_resolve_fails_unless_it_sees_the_volumes_connect(split):
-    put(split.base / "bin/ssh", "#!/bin/sh")
+    put(split.base / "bin/ssh", f"#!/bin/sh\n{LOG_IN}")
     (split.base / "bin/ssh").chmod(0o755)
     done = split.call("kc-resolve", "--yes", "--keep", "node1", "--timeout", "2")
     assert done.returncode == 75 and "DRBD has not begun to resync from node1" in done.stderr

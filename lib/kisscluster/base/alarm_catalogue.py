@@ -386,6 +386,7 @@ ALARMS = {
         " && scp -p {source}:{folder}/$vm.conf {folder}/; done", "copy the files; kc-status then shows how to create "
         "the disks"),
     "apart:leaving": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", topic=MIRROR),
+    "apart:unreported": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected"),
     "apart:standalone": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", ADJUST),
     "apart:unreachable": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", "",
         "check the firewalls"),

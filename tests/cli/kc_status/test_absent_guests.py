@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -39,6 +40,8 @@ class NamedNode(FakeNode):
     def receive_from(self, peer: NamedNode) -> None:
         """Copy the files that the heartbeat carries."""
         theirs = State(str(peer.run))
+        for file in self.run.glob("drbd/*"):
+            os.utime(file, (0, 0))  # the peer has had time for its report
         shutil.rmtree(self.run / "peer/local")
         self.facts({"peer/local/lan": "steady"})
         for folder in ("drbd", "local", *FOLDERS):
@@ -172,3 +175,10 @@ def test_status_does_not_assume_that_the_peer_lacks_guests_if_it_sends_no_file_l
     shutil.rmtree(node1.run / "peer/local/conffile")
     assert node1.topics() == [("config", "pair"), ("resource", "web1"), ("resource", "web2")]
     assert "type kc-configure" in node1.problems()[0]
+
+
+def test_guests_that_the_peer_lacks_are_one_problem_also_just_after_a_change_of_drbd(tmp_path: Path) -> None:
+    node1, _ = make_pair(tmp_path)
+    for file in node1.run.glob("drbd/*"):
+        file.touch()
+    assert node1.topics() == [("resource", "pair")]

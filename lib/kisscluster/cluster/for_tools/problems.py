@@ -211,7 +211,9 @@ def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
             return problem("apart:leaving", vm.name)
         if drbd.connection == STANDALONE:
             return problem("apart:standalone", vm.name)
-        if node.alive and vm.peer.drbd is None and vm.drbd_age >= REPORT_DELAY:
+        if node.alive and vm.peer.drbd is None:
+            if vm.drbd_age < REPORT_DELAY:
+                return problem("apart:unreported", vm.name, PEER)
             return problem("resource:down", vm.name, PEER, node=PEER)
         if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE:
             return problem("apart:standalone", vm.name, PEER)

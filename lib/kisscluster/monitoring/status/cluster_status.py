@@ -190,7 +190,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
 def is_explained_by_absence(item: Problem, is_configured_here: bool) -> bool:
     """For a guest that one node lacks. A disk that is down on the other node remains a problem."""
     is_about_lacking_node = bool(item.there) or not is_configured_here
-    return item.key == "resource:down" and is_about_lacking_node
+    return item.key in ("resource:down", "apart:unreported") and is_about_lacking_node
 
 
 def definition(local: LocalNode, vm: str) -> str:

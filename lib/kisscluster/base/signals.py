@@ -19,9 +19,9 @@ def is_under_nohup() -> bool:
 
 
 def handle_ends(handler: Callable[[int, FrameType | None], object]) -> None:
-    """A terminal's signal stays ignored if our caller has set it so, as nohup does."""
+    """Under nohup, SIGHUP stays ignored."""
     for number in ENDS:
-        if number == signal.SIGTERM or signal.getsignal(number) != signal.SIG_IGN:
+        if number != signal.SIGHUP or not is_under_nohup():
             signal.signal(number, handler)
 
 

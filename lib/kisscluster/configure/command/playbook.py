@@ -17,7 +17,7 @@ from kisscluster.base.definition_text import DEFAULTS, NUMBERS
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
-from kisscluster.base.signals import is_under_nohup
+from kisscluster.base.signals import fail_by_signals, is_under_nohup
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
@@ -114,6 +114,8 @@ def relayed_output(call: Call) -> Iterator[tuple[int, Callable[[], None]]]:
 def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
     end = clock.monotonic() + limit
+    if is_under_nohup():  # a signal to our process group then misses the workers
+        fail_by_signals()
     with (
         relayed_output(call) if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
         Running([*WITH_US, *argv], group=is_under_nohup(), out=out, errors=out) as ansible,

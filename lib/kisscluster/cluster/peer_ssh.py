@@ -40,7 +40,7 @@ def log_in(local: LocalNode, end: float) -> tuple[str, Completed]:
 
 
 def _try_addresses(local: LocalNode, line: str, end: float, given: str = "") -> tuple[str, Completed]:
-    """Only a failed login leads to the next address. A command that has begun is not repeated."""
+    """Only a failed login leads to the next address. A command whose delimiter has arrived is not repeated."""
     why = dict[str, None]()
     for address in addresses(local):
         result, has_begun = ask([*SSH_COMMAND, f"root@{address}"], line, round(end - clock.monotonic(), 1), given)

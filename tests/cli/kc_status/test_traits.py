@@ -7,7 +7,7 @@ import pytest
 
 from kisscluster.cluster.heartbeat import ethernet
 from tests.cli.machine_pair import DUMP, MachinePair
-from tests.cli.node import put
+from tests.cli.node import LOG_IN, put
 
 pytestmark = pytest.mark.long
 
@@ -44,7 +44,7 @@ def test_backup_server_is_not_probed_again_once_both_nodes_reach_it(pair: Machin
     logins = pair.one.base / "logins"
     for machine in (pair.one, pair.two):
         machine.add("kisscluster.conf", "backup = backup@nas:/srv/backup")
-    (pair.one.base / "bin/ssh").write_text(f"#!/bin/sh\necho >> {logins}\n")
+    (pair.one.base / "bin/ssh").write_text(f"#!/bin/sh\n{LOG_IN}\necho >> {logins}\n")
     assert "node2 cannot reach" in pair.problems("unlike")[0][0]
     shutil.copy(pair.one.base / "bin/ssh", pair.two.base / "bin/ssh")
     pair.two.facts({"peer/local/store/all": "yes"})

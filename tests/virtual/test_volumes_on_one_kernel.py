@@ -38,6 +38,16 @@ def test_chosen_copy_is_kept_whichever_volumes_each_node_wrote(met):
     assert one_kernel.run(script) == expected
 
 
+@pytest.mark.hours
+def test_manual_has_a_way_out_if_both_copies_were_discarded():
+    script = SPLIT.format("0 1", "0") + f"""
+        drbdadm detach r1 r2; for volume in r{{1,2}}/{{0,1}}; do drbdadm -- --force ::::0:0 set-gi $volume; done
+        drbdadm adjust r1 r2; until grep -q StandAlone /proc/drbd; do sleep 1; done
+        kc 2 kc-resolve --yes --keep node2
+        drbdadm primary --force r2; kc 2 kc-resolve --yes --keep node2; {RESULT}"""
+    assert one_kernel.run(script) == ["exit 107", "exit 0", "data node2 none", "data node2 none"]
+
+
 @pytest.mark.long
 def test_promotion_makes_all_volumes_primary_or_none():
     script = """

@@ -129,12 +129,13 @@ def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side], refusals
     out += [f"  {side}" for side in sides]
     choices = list(zip(sides, refusals, strict=True))
     out += [f"  {side.node}'s copy cannot be kept: {why}" for side, why in choices if why]
-    if not all(refusals):
-        out.append("  One copy stays; what was written only to the other one is lost. Choose:")
+    if all(refusals):
+        return [*out, "  Neither copy can be kept now: see kc-resolve(8)."]
+    out.append("  One copy stays; what was written only to the other one is lost. Choose:")
     out += [f"    kc-resolve {name} --keep {side.node}" for side, why in choices if not why]
     return [
         *out,
-        "  To look into a copy first, on its node, while no guest runs there:",
+        "  To look into a copy first, on its node, while no guest runs there (/0 is its first volume):",
         f"    losetup --find --show --partscan --read-only $(drbdadm sh-ll-dev {name}/0)",
         "    mount -o ro,norecovery /dev/loop0p1 /mnt",
     ]

@@ -198,6 +198,7 @@ def end_split_brains(call: Call, local: LocalNode, vms: list[Vm], mine: bool) ->
     """One node discards its copies, and only then the other connects. Otherwise DRBD could choose by itself."""
     peer, acts_on_both = local.config.peer.name, not (call.options.here or call.dry)
     args = ["--yes", "--keep", call.options.keep, *(vm.name for vm in vms)]
+    peers_half = f"kc-resolve --here {' '.join(args)}"
     if not mine:
         for vm in vms:
             take_peers_copy(call, local, vm)
@@ -211,9 +212,11 @@ def end_split_brains(call: Call, local: LocalNode, vms: list[Vm], mine: bool) ->
     # An older peer refuses to keep a copy that DRBD has outdated, but it reconnects by itself
     if ended.status not in (Exit.OK, Exit.UNSAFE):
         why = f"{peer} has not done its part ({ended.message or ended.status})"
-        raise Failure(Exit.AGAIN, f"{why}; type on {peer}: kc-resolve --here {' '.join(args)}")
+        raise Failure(Exit.AGAIN, f"{why}; type on {peer}: {peers_half}")
     if acts_on_both:
         await_connection(call, [vm.name for vm in vms], mine)
+    else:
+        call.log(f"the other half, on {peer}, is: {peers_half}")
 
 
 def await_connection(call: Call, names: list[str], mine: bool) -> None:
@@ -283,6 +286,8 @@ def work(call: Call) -> int:
         call.error(f"nothing was kept: the peer {'may be running' if needs_proof else 'has the newest copy'}")
         report_outages(call, others)
         return Exit.UNSAFE
+    if call.options.keep:
+        call.log("nothing was changed: no copy waits for a choice")
     if found or call.options.json:
         print_copies(call, local, found)
         report_outages(call, others)

@@ -65,7 +65,7 @@ def disk_options(document: str) -> list[str]:
     """The words of a DRBD resource, without what differs from guest to guest, and the options for speed."""
     source = text(document).replace("{{", "{").replace("}}", "}")
     source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers|csums-alg) .*?;", "", source)
-    found = re.search(r"protocol C;(.*?)(?:volume [0{]|^}$)", source, re.S | re.M)
+    found = re.search(r"protocol C;(.*?)(?:volume [0{]|{volumes}|^}$)", source, re.S | re.M)
     assert found
     return found[1].split()
 

@@ -16,7 +16,10 @@ from tests.scenario.sim.forks import apart
 
 LATE = 600  # seconds, for a slow and busy machine
 SAFETY = ROOT / "docs/data-safety.md"
-ON_THE_KERNEL = "A cut resync begins anew"  # tests/virtual/test_power_cuts.py plants its bug
+ON_THE_KERNEL = (
+    "A cut resync begins anew",  # tests/virtual/test_power_cuts.py plants its bug
+    "A copy fails as a whole",  # the simulator has no volumes: see virtual/test_unequal_volumes.py
+)
 
 
 def replayed(file: Path, mutant: Mutant | None) -> tuple[int, str]:
@@ -53,6 +56,6 @@ def test_each_deliberate_bug_is_detected_by_replaying_its_recorded_fault_sequenc
 def test_every_safety_rule_has_a_deliberate_bug_in_the_mutation_tests() -> None:
     rules = re.findall(r"^### (.*)$", SAFETY.read_text(), re.MULTILINE)
     numbers = {int(mutant.name[:2]) for mutant in MUTANTS}
-    assert set(rules) == {*RULES.values(), ON_THE_KERNEL}
+    assert set(rules) == {*RULES.values(), *ON_THE_KERNEL}
     assert {number for number in numbers if number < 30} == set(RULES)
     assert {file.stem for file in FOUND.glob("*.txt")} == {mutant.name for mutant in MUTANTS}

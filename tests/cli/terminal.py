@@ -70,7 +70,7 @@ class Terminal:
 def on_terminal(argv: list[str], environment: Mapping[str, str], columns: int = 80) -> Iterator[Terminal]:
     master, slave = os.openpty()
     termios.tcsetwinsize(slave, (24, columns))
-    line = ["setsid", "--ctty", "env", "--default-signal", *argv]
+    line = ["setsid", "--ctty", *argv]
     with subprocess.Popen(line, env=environment, stdin=slave, stdout=slave, stderr=slave) as process:
         os.close(slave)
         try:

@@ -106,7 +106,6 @@ def test_every_command_answers_after_wrong_usage_a_bug_and_ctrl_c(
         raise KeyError("surprise")
 
     def interrupted(_: Call) -> None:
-        signal.signal(signal.SIGINT, signal.default_int_handler)  # the tests may run with SIGINT ignored
         os.kill(os.getpid(), signal.SIGINT)
 
     assert "--no-such-option" in reason_of(command, run(node, command, "-q", "--json", "--no-such-option"))

@@ -246,6 +246,7 @@ class VirtualPair:
             create = f"drbdadm create-md --force {vm} && " if empty else ""
             self.run(node, f"vgchange --activate y vg0 && lvchange --refresh /dev/vg0/{vm}* && "
                      f"flock /run/kisscluster/lock/{vm} sh -c '{create}drbdadm adjust {vm}'", BOOT)
+            self.wait(lambda: "Negotiating" not in self.read(node, "/proc/drbd"), BOOT, "all volumes are attached")
 
     def _set_errors(self, node: str, vm: str, failed: bool) -> None:
         """All volumes of the guest fail. DRBD notices that only for those that are used."""

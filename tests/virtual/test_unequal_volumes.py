@@ -64,6 +64,20 @@ def test_guest_survives_a_second_fault(shared, play, state, fault):
                         f"{end}within 30 healthy\n")
 
 
+def test_pulled_cable_after_a_repair_resets_no_node(shared, play):
+    """storage-cable-just-after-a-disk-was-mended, with time for the peer to remove its marker."""
+    play(shared.take(), FAIL + """for 3.2 web1 runs on node1
+mend disk node1 web1
+within 2 not web1 is ahead on node2
+unplug node1 storage
+within 5 web1 is frozen on node1
+within 3 web1 runs on node1
+wait 1.1
+plug node1 storage
+within 20 healthy
+""")
+
+
 def test_failover_completes_a_promotion_that_is_killed_after_the_first_volume(shared, play):
     pair = shared.take()
     pair.write("node2", "/usr/local/sbin/drbdadm", """#!/bin/sh

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from kisscluster.base.state import State
-from tests.cli.drbd_states import BOTH_PRIMARY
+from tests.cli.drbd_states import BOTH_PRIMARY, PRIMARY
 from tests.cli.kc_vm_start.direct_start import direct_start
 from tests.cli.migration import RUNS_HERE
 from tests.cli.node import FakeNode, put
@@ -92,6 +92,7 @@ def test_retried_vm_start_runs_only_one_swtpm(node: FakeNode, monkeypatch: pytes
         file.write("hardware = 2\ntpm = yes\n")
     (node.base / "drbd12").touch()
     (node.base / "by-res/web1/101").symlink_to("../../drbd12")
+    node.drbd("web2", PRIMARY)  # the TPM's volume borrows its minor
     write, tries = State.write, node.base / "tries"
 
     def full(state: State, name: str, text: str) -> bool:

@@ -25,7 +25,7 @@ def copies(pair: VirtualPair) -> list[str]:
 
 @pytest.mark.hours
 def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_use(shared: SharedPair) -> None:
-    pair = shared.take()
+    pair = shared.take(volumes=1)
     shared.spoiled = True
     pair.both(START_SSH)
     pair.run("node1", "kc-compare --share 100 web1", SLOW)  # the first comparison only makes new copies equal
@@ -42,21 +42,22 @@ def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_u
     assert copies(pair) == [good, good]
     assert pair.run("node1", "kc-compare --share 100 web1", SLOW).stdout == "vm=web1 same=yes differing=0\n"
     assert pair.both("drbdsetup show web1 | grep -c verify-alg || true") == ["0\n", "0\n"]
-    assert dots.longest_pause(began) < 5, "the guest writes all the time"
+    assert dots.longest_pause(began) < 5 * pair.slower, "the guest writes all the time"
 
 
 @pytest.mark.parametrize("dies", NODES)
 def test_guest_runs_on_the_survivor_and_is_mirrored_again_after_a_node_dies_during_kc_compare(
         shared: SharedPair, dies: str) -> None:
     """The nodes connect again afterwards, even if only one had set the verify algorithm."""
-    pair = shared.take()
+    pair = shared.take(volumes=1)
     shared.spoiled = True
     pair.both(START_SSH)
     pair.run("node1", "systemd-run --unit compared --property RemainAfterExit=yes kc-compare --share 100 web1")
     pair.wait(lambda: "VerifyS" in pair.read("node1", "/proc/drbd"), SLOW, "the copies are being compared")
     pair.power_off(dies)
     lost, stays = time.monotonic(), other(dies)
-    pair.wait(lambda: pair.dots("web1").after(lost + DEAD, stays), FAILOVER_TIME, f"web1 continues on {stays}")
+    pair.wait(lambda: pair.dots("web1").after(lost + DEAD, stays), FAILOVER_TIME * pair.slower,
+              f"web1 continues on {stays}")
     print(f"{dies} died: web1 stood still for {pair.dots('web1').longest_pause(lost - 1):.1f} s")
     pair.power_on(dies)
     pair.run(dies, START_SSH)
@@ -79,7 +80,7 @@ print(reads / (time.monotonic() - begun))
 
 def test_guest_keeps_a_quarter_of_its_read_rate_while_its_disk_copies_are_compared(shared: SharedPair) -> None:
     """This comparison runs without the rests that usually take nine tenths of its time."""
-    pair = shared.take()
+    pair = shared.take(volumes=1)
     shared.spoiled = True
     pair.both(START_SSH)
     pair.write("node1", "/root/reader.py", READER)

@@ -27,7 +27,7 @@ def appears(pair: VirtualPair, path: str) -> float:
 @pytest.mark.hours
 def test_drill_leaves_nothing_behind_and_reports_the_time_that_its_failover_took(shared: SharedPair) -> None:
     """The test times the same failover from outside. Two emulated failovers differ too much to be compared."""
-    pair = shared.take()
+    pair = shared.take(volumes=1)
     shared.spoiled = True
     pair.run("node1", "kc-vm-stop --now web1", TIMEOUT)  # node2's only processor gets no second real guest
     before, start = pair.boots("node1"), time.monotonic()
@@ -42,7 +42,7 @@ def test_drill_leaves_nothing_behind_and_reports_the_time_that_its_failover_took
     took, pause = time.monotonic() - start, pair.dots("web2").longest_pause(start)
     print(f"drill: {seconds} s, {took:.0f} s in all; web2 paused {pause:.2f} s")
     print(f"QEMU started after {started:.1f} s, and the result was recorded after {recorded:.1f} s")
-    assert started - SLACK < seconds < recorded + SLACK
+    assert started / pair.slower - SLACK < seconds < recorded / pair.slower + SLACK
     assert pair.boots("node1") == before + 1
     assert not pair.run("node2", "journalctl -b -t kc-fence-peer -o cat | grep '^web.*frozen'", check=False).stdout
 

@@ -11,7 +11,7 @@ SLOW = 300  # seconds
 
 @pytest.mark.hours
 def test_only_the_rest_is_resynced_after_a_reboot(shared: SharedPair) -> None:
-    pair = shared.take()
+    pair = shared.take(volumes=1)
 
     def resyncs() -> list[int]:
         """The KiB with which each began."""

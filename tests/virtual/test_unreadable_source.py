@@ -10,7 +10,7 @@ BLOCK = 700  # of 4 KiB
 
 
 def test_guest_continues_and_the_resync_ends_once_the_sector_is_overwritten(shared: SharedPair) -> None:
-    pair = shared.take()
+    pair = shared.take(volumes=1)
     disk = pair.run("node1", "drbdadm sh-ll-dev web1/0", SLOW).stdout.strip()
     whole = pair.run("node1", f"dmsetup table {disk}", SLOW).stdout
     _, length, _, device, offset = whole.split()

@@ -37,6 +37,8 @@ def printed(command: str) -> set[str]:
     keys -= {"error", "warnings"}  # of any command
     if '"--all"' in source:  # backup/each_guest.py collects the answers
         keys |= {"vms", "failed", *(f"vms[].{key}" for key in keys if not key.startswith("backups"))}
+    if '{"node": ' in source and command == "kc-backup":  # passed as **, because only --all has it
+        keys.add("vms[].node")
     return keys
 
 

@@ -53,7 +53,8 @@ def _mark_inconsistent(call: Call, name: str) -> None:
     drbd.detach(call.runner, name).checked(f"{name}: drbdadm detach")
     for volume in drbd.volumes(call.runner, name):
         ended = drbd.mark_inconsistent(call.runner, volume)
-        if ended.status and drbd.metadata_readable(call.runner, volume):  # otherwise DRBD cannot attach it
+        # Only a volume with unreadable meta-data may stay unmarked: DRBD cannot attach it
+        if ended.status and drbd.generation(call.runner, volume).status in (0, Exit.TIMEOUT):
             ended.checked(f"{volume}: drbdadm set-gi")
 
 

@@ -125,10 +125,10 @@ class FakeNode:
         self._disk(vm, line, oos)
         self._kernel()
 
-    def volume_states(self, vm: str, *lines: str) -> None:
+    def volume_states(self, vm: str, *lines: str, oos: int = 0) -> None:
         """The same for a guest with several volumes."""
         for volume, line in enumerate(lines):
-            self._disk(vm, line, volume=volume)
+            self._disk(vm, line, oos, volume)
         self.facts({f"drbd/{vm}": str(Drbd.worst([Drbd.parse(line) for line in lines]))})
         self._kernel()
 

@@ -172,3 +172,36 @@ def test_resolve_offers_only_choices_that_work_and_refuses_the_others(split, min
         if name not in offered:
             assert split.call("kc-resolve", "web1", "--yes", "--keep", name).returncode == 107
     assert not changes(split)
+
+
+def test_resolve_fails_if_a_slow_disk_leaves_a_volume_unmarked(split):
+    split.answer("drbdadm", "--", "exit 124")
+    split.answer("drbdadm", "get-gi", "exit 124")
+    assert split.call("kc-resolve", "--here", "--yes", "--keep", "node2").returncode
+    assert changes(split) == DISCARD[:3] and split.ahead("web1").exists()
+
+
+@pytest.mark.parametrize(("marked", "calls"), [(0, []), (4, ["disconnect web1", "connect web1"])])
+def test_handler_resyncs_a_volume_that_drbd_has_skipped_at_a_reconnect(node, marked, calls):
+    node.volume_states("web1", "SyncSource Primary/Secondary UpToDate/Inconsistent r", PRIMARY, oos=marked)
+    assert (node.call("kc-fence-peer", "web1").returncode, changes(node)) == (1, calls)
+
+
+@pytest.mark.parametrize("command", [("kc-outdate", "web1"), ("kc-housekeeping",)])
+def test_skipped_volume_of_a_partly_failed_copy_is_resynced_and_not_detached(node, command):
+    node.volume_states("web1", FAILED, PRIMARY, oos=4)
+    node.answer("drbdadm", "disconnect", "exit 17")
+    node.call(*command)
+    assert changes(node) == ["disconnect web1", "invalidate-remote web1/1"]
+
+
+def test_housekeeping_leaves_the_differences_of_a_comparison_to_a_person(node):
+    node.volume_states("web1", PRIMARY, PRIMARY, oos=4)
+    node.call("kc-housekeeping")
+    assert not changes(node)
+
+
+def test_housekeeping_wakes_the_requests_of_a_guest_without_a_disk(node):
+    node.volume_states("web1", FAILED, FAILED)
+    node.call("kc-housekeeping")
+    assert changes(node) == ["detach web1"]

@@ -61,6 +61,19 @@ def detach(runner: Runner, name: str) -> Completed:
     return _do(runner, "detach", name)
 
 
+def wake_requests(runner: Runner, name: str) -> None:
+    """All volumes must be detached already. A second `detach` then only wakes the requests that wait for them."""
+    detach(runner, name)
+
+
+def resync_marked(runner: Runner, name: str, volumes: list[str], is_primary: bool) -> Completed:
+    """A primary with a whole copy can reconnect, which copies only the marked blocks. Otherwise all are copied."""
+    if is_primary and not (ended := disconnect_from_primary(runner, name)).status:
+        connect(runner, name)  # if this fails, the next tick connects
+        return ended
+    return _do(runner, "invalidate-remote", *volumes)
+
+
 def mark_inconsistent(runner: Runner, volume: str) -> Completed:
     """Clear the flags `consistent` and `up to date` of a detached volume. Unlike `invalidate`, it keeps the bitmap."""
     return _do(runner, "--", "--force", "::::0:0", "set-gi", volume)

@@ -49,6 +49,10 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
             return DrbdAnswer.REFUSED if promoting else Step.WAIT
         why = "only this copy is current" if before.me.ahead else REASONS[code]
         call.syslog(f"{vm.name}: continues without the other copy: {why}")
+    if code == Step.OVER and before.has_several_volumes:
+        from kisscluster.cluster.act.reconnected import resync_skipped  # frozen writes must not wait for its import
+
+        resync_skipped(call, vm.name)
     if code == Step.WAIT:
         claim(call, local, vm)
     return code

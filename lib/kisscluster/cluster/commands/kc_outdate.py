@@ -5,6 +5,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act.reconnected import resync_skipped
 from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import must_detach, outdate_refusal
 from kisscluster.cluster.observe import disk_requests
@@ -20,6 +21,8 @@ def open_requests(name: str) -> set[tuple[int, str]]:
 
 
 def detach(call: Call, name: str) -> None:
+    if resync_skipped(call, name):
+        raise Failure(Exit.AGAIN, f"{name}: the peer still needs blocks from this node")
     if before := open_requests(name):  # a busy guest always has some
         clock.sleep(SAMPLE_TIME)
         if before & open_requests(name):

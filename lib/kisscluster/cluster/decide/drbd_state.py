@@ -38,7 +38,8 @@ class Drbd(NamedTuple):
         known = connection in CONNECTIONS and {role, peer_role} <= set(ROLES) and {disk, peer_disk} <= set(DISKS)
         if not known or flag not in ("r", "s"):
             return None
-        return cls(connection, role, peer_role, disk, peer_disk, flag == "s")
+        # The kernel keeps the flag after a demotion, but a secondary has no writes that could wait
+        return cls(connection, role, peer_role, disk, peer_disk, flag == "s" and role == "Primary")
 
     @classmethod
     def worst(cls, volumes: "list[Drbd]") -> "Drbd":
@@ -77,8 +78,12 @@ class Drbd(NamedTuple):
         return self.primary and not all(volume.primary for volume in self.volumes)
 
     @property
+    def is_detached(self) -> bool:
+        return all(volume.disk in FAILED_DISK for volume in self.volumes)
+
+    @property
     def partly_failed(self) -> bool:
-        return self.disk in FAILED_DISK and any(volume.disk not in FAILED_DISK for volume in self.volumes)
+        return self.disk in FAILED_DISK and not self.is_detached
 
     @property
     def connected(self) -> bool:

@@ -30,8 +30,8 @@ def is_promoting(vm: VmFacts) -> bool:
 
 
 def is_incomplete(vm: VmFacts) -> bool:
-    """DRBD asks about a frozen disk while any volume is good. But the guest needs all, so only the peer can help."""
-    return vm.has_several_volumes and vm.frozen and vm.me.disk not in GOOD_DISK
+    """The guest needs all volumes, so only the peer can help. A permission for a failed disk would crash the kernel."""
+    return vm.frozen and vm.me.disk not in GOOD_DISK
 
 
 def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> DrbdAnswer | Step:

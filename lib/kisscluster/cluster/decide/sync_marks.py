@@ -1,6 +1,6 @@
 """The rules for the markers `even` (the copies were in sync), `yields` (the peer may continue alone) and `ahead`."""
 
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import Copy
 
 
@@ -38,7 +38,7 @@ def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool
         return False
     if not known:
         return before
-    good = peer.disk in ("", "UpToDate", "Consistent")
+    good = peer.disk in ("", *GOOD_DISK)
     is_frozen = peer.drbd is not None and peer.drbd.waiting
     asks = good and (peer.claim or is_frozen)
     if before:

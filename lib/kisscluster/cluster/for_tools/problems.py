@@ -2,7 +2,7 @@
 
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
@@ -92,7 +92,7 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
     loss = "all that it wrote since the copies were last in sync"
     back = "bring the peer back" if node.proven else "switch the peer on"  # a confirmation means that it stays off
-    looks_good = vm.me.disk in ("UpToDate", "Consistent") and not (vm.me.yields or vm.peer.ahead or vm.split)
+    looks_good = vm.me.disk in GOOD_DISK and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
         if not has_started:

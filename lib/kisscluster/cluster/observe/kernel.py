@@ -81,9 +81,13 @@ def read() -> dict[str, Drbd]:
     }
 
 
+def _device(volume: str) -> str:
+    return os.path.basename(os.path.realpath(f"{by_res()}/{volume}"))
+
+
 def is_attached(volume: str) -> bool:
     """`volume`: such as web1/0."""
-    device = os.path.basename(os.path.realpath(f"{by_res()}/{volume}"))
+    device = _device(volume)
     states = parse(text_of(proc_drbd())).items()
     return any(device == f"drbd{minor}" and state.disk not in FAILED_DISK for minor, state in states)
 
@@ -105,6 +109,14 @@ def out_of_sync() -> dict[str, int]:
     return {
         name: -(-sum(behind[one] for one in numbers) // 1024) for name, numbers in named if set(numbers) <= set(behind)
     }
+
+
+def marked_volumes(name: str) -> list[str]:
+    """Such as web1/1: DRBD knows of blocks that the secondary peer lacks, but calls both copies up to date."""
+    states, marked = parse(text_of(proc_drbd())).items(), _counter("oos")
+    devices = {f"drbd{minor}" for minor, one in states if one.even and one.peer_role == "Secondary" and marked.get(minor)}
+    volumes = [f"{name}/{number}" for number in State(by_res()).names(name)] if devices else []
+    return sorted(volume for volume in volumes if _device(volume) in devices)
 
 
 def is_verifying(minor: int) -> bool:

@@ -90,7 +90,8 @@ def output(module: AnsibleModule, program: str, *words: str) -> str:
 
 
 def has_ssds(module: AnsibleModule) -> bool:
-    disks = output(module, "drbdadm", "sh-ll-dev", "all").split()
+    """After a disk's replacement, DRBD's files name volumes that do not exist yet."""
+    disks = [disk for disk in output(module, "drbdadm", "sh-ll-dev", "all").split() if Path(disk).exists()]
     disks = disks or output(module, "vgs", "--noheadings", "-o", "pv_name", module.params["volume_group"]).split()
     rotational = output(module, "lsblk", "--nodeps", "--noheadings", "-o", "ROTA", *disks).split() if disks else []
     return set(rotational) == {"0"}

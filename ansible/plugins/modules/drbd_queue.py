@@ -28,6 +28,10 @@ ours:
   description: The options are as the playbooks have set them. Otherwise they stay.
   type: bool
   returned: success
+choice:
+  description: Which queue suits, and why, for people.
+  type: str
+  returned: success
 outdated:
   description: They are ours, and did not suit the disks and the link.
   type: bool
@@ -63,6 +67,14 @@ def with_queue(text: str, ssds: bool) -> str:
     return text
 
 
+def choice(text: str, ssds: bool) -> str:
+    if not ssds:
+        return "the long queue: not all disks of the guests are SSDs"
+    if max_rate(text) > GIGABIT:
+        return "the long queue: the storage link is faster than 1 Gbit/s"
+    return "the short queue: the disks are SSDs, and the storage link has at most 1 Gbit/s"
+
+
 def main() -> None:
     module = AnsibleModule(argument_spec={"ssds": {"type": "bool", "required": True}}, supports_check_mode=True)
     file = Path(FILE).resolve()
@@ -74,7 +86,8 @@ def main() -> None:
             module.run_command(["sh", "-c", APPLY])  # kc-doctor reports what is left
     except OSError as error:
         module.fail_json(msg=f"{file}: {error}")
-    module.exit_json(changed=after != before, outdated=after != before, ours=is_ours(before))
+    module.exit_json(changed=after != before, outdated=after != before, ours=is_ours(before),
+                     choice=choice(after, module.params["ssds"]))
 
 
 if __name__ == "__main__":

@@ -17,8 +17,16 @@ MODULE = modules()["drbd_checksums"]
     ("312M", "avx2 sha_ni", "0", True), ("1250M", "sha_ni", "0", False), ("1G", "sha_ni", "0", False),
     ("125M", "sha_ni", "01", False), ("125M", "sha_ni", "", False), ("", "sha_ni", "0", False)])
 def test_checksums_need_ssds_and_a_slow_link(rate: str, flags: str, rotational: str, faster: bool) -> None:
-    with mock.patch.object(MODULE, "output", side_effect=["/dev/vg0/web1", "\n".join(rotational)]):
+    with mock.patch.object(MODULE, "output", side_effect=["/dev/null", "\n".join(rotational)]):
         assert MODULE.is_faster(rate, f"flags : {flags}\n", MODULE.has_ssds(mock.Mock())) == faster
+
+
+def test_new_ssd_counts_before_it_has_the_guests_volumes() -> None:
+    def output(_, program, *words):
+        return {"drbdadm": "/dev/absent/web1", "vgs": "/dev/sdb", "lsblk": "0" * ("/dev/sdb" in words)}[program]
+
+    with mock.patch.object(MODULE, "output", output):
+        assert MODULE.has_ssds(mock.Mock(params={"volume_group": "vg0"}))
 
 
 @pytest.mark.parametrize(("more", "state", "reason"), [

@@ -21,3 +21,9 @@
       when:
         - kisscluster_queues.results | map(attribute='ours') is all
         - kisscluster_queues.results | map(attribute='outdated') is any
+
+    - name: Show the queue of resyncs
+      ansible.builtin.debug:
+        msg: >-
+          Resyncs use {{ kisscluster_queues.results[0].choice if kisscluster_queues.results | map(attribute='ours') is all
+          else 'your own settings for their queue' }}.

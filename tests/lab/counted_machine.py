@@ -1,4 +1,4 @@
-"""One emulated Debian 13 whose clock counts instructions, so that the host's speed and load do not change its times.
+"""One emulated Debian whose clock counts instructions, so that the host's speed and load do not change its times.
 
 It has one processor, which runs an instruction in a nanosecond, and no network card. Its clock leaps while it waits
 for the host. So a script must read each file of the root once before it measures.
@@ -37,9 +37,10 @@ busybox reboot -nf
 """
 
 
-def run(script: str, files: Mapping[str, str], deb: Path | None = None, memory: str = "4G") -> list[str]:
+def run(script: str, files: Mapping[str, str], deb: Path | None = None, memory: str = "4G",
+        suite: str = virtual_image.SUITE) -> list[str]:
     """Run a shell script in a folder with those files, and return the lines that it prints."""
-    debian = virtual_image.base()
+    debian = virtual_image.base(suite=suite)
     disk = f"file={virtual_image.root_disk(debian, deb)},format=raw,if=virtio,snapshot=on"
     given = {f"given-{name}": text for name, text in {**files, "init": SECOND_INIT, "script": script}.items()}
     with NamedTemporaryFile() as initrd:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from tests.lab.standin import config
 from tests.lab.standin.device import Device, load_meta, meta_path, save_meta
-from tests.lab.standin.model import Conn, Disk, Meta, Refused, Role, attached, outdated
+from tests.lab.standin.terms import Conn, Disk, Meta, Refused, Role, attached, outdated
 
 if TYPE_CHECKING:
     from tests.lab.standin.daemon import Daemon
@@ -124,7 +124,7 @@ async def _connect(daemon: Daemon, name: str, options: Sequence[str]) -> None:
     device = _up(daemon, name)
     device.config = config.load_to_connect(name)
     async with device.lock:
-        device.settle(device.state.connect("--discard-my-data" in options))
+        device.settle(device.state.connect("--discard-my-data" in options, device.config.options))
 
 
 async def _role(daemon: Daemon, name: str, _options: Sequence[str]) -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from xml.etree import ElementTree
 
-from tests.lab.standin.model import Fencing, Options, Refused
+from tests.lab.standin.terms import Fencing, Options, Refused
 
 DRBDADM = "/lib/drbd/drbdadm-84"
 

@@ -16,8 +16,10 @@ from pathlib import Path
 from tests.lab.standin.backing import SHIFT, Backing
 from tests.lab.standin.config import Config, address_exists
 from tests.lab.standin.fuse import Answer
+from tests.lab.standin.handshake import Hello
 from tests.lab.standin.link import Link, Message
-from tests.lab.standin.model import Conn, Disk, Effect, Hello, Meta, Refused, Resource, Role, Step
+from tests.lab.standin.model import Resource
+from tests.lab.standin.terms import Conn, Disk, Effect, Meta, Refused, Role, Step
 from tests.lab.standin.verify import OF_VERIFY, Verifier
 
 BLOCK = 4096
@@ -74,7 +76,7 @@ class Device:
         self._told: Message = {}
         self._saved = ""
         self.spawn(self._seek())
-        self.settle()
+        self.settle(self.state.attach())
 
     def spawn(self, coroutine: Coroutine[None, None, None]) -> None:
         """Run something beside."""
@@ -104,6 +106,8 @@ class Device:
     def _carry_out(self, effect: Effect) -> None:
         if effect is Effect.CLOSE:
             self._hang_up()
+        elif effect is Effect.END_WRITES:
+            self._end_writes()
         elif effect is Effect.FENCE:
             self.spawn(self._fence())
         else:
@@ -116,21 +120,24 @@ class Device:
             self._saved = now
 
     def _tell(self) -> None:
-        current = self.state.meta.current
+        current = self.state.meta.current if self.state.has_disk else 0
         told: Message = {"is": "state", "role": self.state.role, "disk": int(self.state.disk), "current": current}
         if self.link and self.state.linked and told != self._told:
             self.link.send(told)
             self._told = told
+
+    def _end_writes(self) -> None:
+        writes, self.unacknowledged = list(self.unacknowledged.values()), {}
+        for offset, data, answer in writes:
+            self._mark(offset, len(data))
+            answer(b"")
 
     def _let_go(self) -> None:
         """Answer what waited, as far as the state allows."""
         if self.state.frozen:
             return
         if not self.state.replicating:
-            writes, self.unacknowledged = list(self.unacknowledged.values()), {}
-            for offset, data, answer in writes:
-                self._mark(offset, len(data))
-                answer(b"")
+            self._end_writes()
         waiting, self.waiting = self.waiting, []
         for action in waiting:
             action()
@@ -198,9 +205,19 @@ class Device:
                 link.send({"is": "write", "sequence": sequence, "offset": offset}, data)
             for sequence, (offset, size, _) in self.remote_reads.items():
                 link.send({"is": "read", "sequence": sequence, "offset": offset, "size": size})
+        self._negotiated(effects)
+
+    def _negotiated(self, effects: list[Effect]) -> None:
         self.settle(effects)
-        if self.state.conn is Conn.SOURCE:
-            self.spawn(self._resync(link))
+        if self.state.conn is Conn.BITMAP_TARGET:
+            self._send({"is": "bitmap"})
+
+    def _take_bitmap(self, _message: Message, _data: bytes) -> None:
+        """The target has agreed to a resync."""
+        if self.link and self.state.conn is Conn.BITMAP_SOURCE:
+            self.state.begin_resync()
+            self.settle()
+            self.spawn(self._resync(self.link))
 
     async def _serve(self, link: Link) -> None:
         config = self.config
@@ -222,7 +239,7 @@ class Device:
             image = zlib.compress(self.backing.read(index << SHIFT, size), 1)
             link.send({"is": "image", "identifier": self.state.meta.bitmap, "volume": index}, image)
         await asyncio.sleep(RESYNC_SECONDS)
-        link.send({"is": "synced", "current": self.state.meta.current})
+        link.send({"is": "synced", "hello": self.state.hello().as_dict()})
 
     def _take(self, message: Message, data: bytes) -> None:
         take = self.verifier.take if message["is"] in OF_VERIFY else getattr(self, f"_take_{message['is']}")
@@ -233,25 +250,31 @@ class Device:
 
     def _take_image(self, message: Message, data: bytes) -> None:
         index = message["volume"]
-        if not index:
-            self.settle(self.state.overwritten(message["identifier"]))
+        if not self.state.has_disk:
+            return
+        if not index:  # the stand-in does not wait for its handler
+            self.settle(self.state.offered_resync(message["identifier"]) + self.state.resync_answered(0))
         self.backing.write(index << SHIFT, zlib.decompress(data))
         for offset, written in self.newer:
             if offset >> SHIFT == index:
                 self.backing.write(offset, written)
 
-    def _take_attach(self, _message: Message, _data: bytes) -> None:
-        self.settle(self.state.peer_attached())
-        if self.link:
-            self.spawn(self._resync(self.link))
+    def _take_attach(self, message: Message, _data: bytes) -> None:
+        is_peers_disk, hello = self.state.peer_disk is Disk.DISKLESS, self.state.hello()
+        effects = self.state.meet_disk(Hello.from_dict(message["hello"]))
+        if is_peers_disk and self.state.peer_disk is not Disk.DISKLESS:
+            self._send({"is": "attach", "hello": hello.as_dict()})
+        self._negotiated(effects)
 
     def _take_synced(self, message: Message, _data: bytes) -> None:
         self.newer = []
-        self._send({"is": "insync"})
-        self.settle(self.state.synced(message["current"]))
+        if self.state.conn is Conn.TARGET:
+            self._send({"is": "insync"})
+            self.settle(self.state.synced(Hello.from_dict(message["hello"])))
 
     def _take_insync(self, _message: Message, _data: bytes) -> None:
-        self.settle(self.state.synced(self.state.meta.current))
+        if self.state.conn is Conn.SOURCE:
+            self.settle(self.state.synced(self.state.hello()))
 
     def _take_skip(self, message: Message, _data: bytes) -> None:
         self.settle(self.state.skip_sync(message["current"]))
@@ -359,7 +382,7 @@ class Device:
         """Part from the peer, with its consent or by force."""
         async with self.lock:
             stale = self.state.leaves_a_primary
-            if not force and self.state.linked and await self._ask("part"):
+            if not force and self.state.can_part_gracefully() and await self._ask("part"):
                 self.settle(self.state.part_gracefully(leaving=True, stale=stale))
             else:
                 self.settle(self.state.disconnect())
@@ -413,8 +436,7 @@ class Device:
             self.backing, self.state.meta = Backing([volume.disk for volume in self.config.volumes]), meta
         effects = self.state.attach()
         self.newer = []
-        if self.state.conn is Conn.TARGET:
-            self._send({"is": "attach"})
+        self._send({"is": "attach", "hello": self.state.hello().as_dict()})
         self.settle(effects)
 
     # What the guest does
@@ -448,7 +470,10 @@ class Device:
             return
         if self.state.disk is not Disk.DISKLESS:
             self.backing.write(offset, data)
-        if self.state.conn is Conn.TARGET:
+            if not self.state.meta.active:
+                self.state.meta.active = True
+                self._save()
+        if self.state.conn in (Conn.BITMAP_TARGET, Conn.TARGET):
             self.newer.append((offset, data))
         if self.state.replicating:
             self.sequence += 1

@@ -1,186 +1,73 @@
 """DRBD 8.4's rules for one resource on one node, for a pair: no clock, no sockets, no files.
 
-The names in brackets are the kernel's functions whose rules are kept here.
+The names in brackets are the kernel's functions. tests/lab/agreement compares these rules with the kernel.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
-from dataclasses import asdict, dataclass, field, replace
-from enum import IntEnum, StrEnum
-from typing import Any
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
-JUST_CREATED = 4
+from tests.lab.standin.handshake import FULL, SPLIT, SYNC_OFFSET, Hello, missed_start, winner
+from tests.lab.standin.terms import (
+    JUST_CREATED,
+    VERIFYING,
+    Conn,
+    Disk,
+    Effect,
+    Fencing,
+    Meta,
+    Options,
+    Refused,
+    Role,
+    Step,
+    attached,
+)
+
 TRIES = 4
+UNLINKED = (Conn.STANDALONE, Conn.WAITING)
+# Why a change is refused: drbdadm's exit code and message
+TWO_PRIMARIES = 11, "State change failed: (-1) Multiple primaries not allowed by config"
+NO_DATA = 17, "State change failed: (-2) Need access to UpToDate data"
+NOT_FENCED = 11, "State change failed: (-7) Refusing to be Primary while peer is not outdated"
+BY_PEER = 11, "State change failed: (-10) State change was refused by peer node"
 
 
-class Role(StrEnum):
-    """What a node may do with the device."""
-
-    PRIMARY = "Primary"
-    SECONDARY = "Secondary"
-    UNKNOWN = "Unknown"
-
-
-class Conn(StrEnum):
-    """The connection to the peer."""
-
-    STANDALONE = "StandAlone"
-    WAITING = "WFConnection"
-    CONNECTED = "Connected"
-    SOURCE = "SyncSource"
-    TARGET = "SyncTarget"
-    VERIFY_SOURCE = "VerifyS"
-    VERIFY_TARGET = "VerifyT"
-
-
-VERIFYING = (Conn.VERIFY_SOURCE, Conn.VERIFY_TARGET)
-
-
-class Disk(IntEnum):
-    """How good a copy is, the worst first: the kernel compares them by order."""
-
-    DISKLESS = 0
-    INCONSISTENT = 1
-    OUTDATED = 2
-    UNKNOWN = 3
-    CONSISTENT = 4
-    UPTODATE = 5
-
-    def __str__(self) -> str:
-        return ("Diskless", "Inconsistent", "Outdated", "DUnknown", "Consistent", "UpToDate")[self]
-
-
-class Fencing(StrEnum):
-    """The disk option `fencing`."""
-
-    DONT_CARE = "dont-care"
-    RESOURCE_ONLY = "resource-only"
-    STONITH = "resource-and-stonith"
-
-
-class Effect(StrEnum):
-    """What the world has to do after a change: call a handler of that name, or close the connection."""
-
-    FENCE = "fence-peer"
-    UNFENCE = "unfence-peer"
-    SPLIT_BRAIN = "split-brain"
-    BEFORE_TARGET = "before-resync-target"
-    AFTER_TARGET = "after-resync-target"
-    IO_ERROR = "local-io-error"
-    CLOSE = "close"
-
-
-class Step(StrEnum):
-    """What a promotion needs before it can go on; the answer is sent into the generator."""
-
-    FENCE = "the exit code of the fence-peer handler"
-    ASK = "the peer's consent: True, False, or None if the connection was lost"
-    WAIT = "ping-timeout and 0.1 s more"
-
-
-class Refused(Exception):
-    """A command fails, with drbdadm's exit code."""
-
-    def __init__(self, code: int, text: str) -> None:
-        super().__init__(text)
-        self.code = code
-
-
-@dataclass(frozen=True)
-class Options:
-    """The options of a resource that matter here."""
-
-    fencing: Fencing = Fencing.DONT_CARE
-    two_primaries: bool = False
-    after_sb_0pri: str = "disconnect"
-    suspend_no_data: bool = False
-    verify_alg: str = ""
-
-
-@dataclass
-class Meta:
-    """What survives a power loss: the generation identifiers, the flags and the bitmap of changed blocks."""
-
-    current: int = JUST_CREATED
-    bitmap: int = 0
-    history: tuple[int, int] = (0, 0)
-    consistent: bool = False
-    up_to_date: bool = False
-    peer_outdated: bool = False
-    primary: bool = False
-    connected: bool = False
-    dirty: set[int] = field(default_factory=set)
-
-    def identifiers(self) -> str:
-        """As `drbdadm get-gi` prints them."""
-        flags = (self.consistent, self.up_to_date, self.primary, self.connected, False, self.peer_outdated)
-        ids = (self.current, self.bitmap, *self.history)
-        return ":".join([*(f"{i:016X}" for i in ids), *(str(int(flag)) for flag in flags)])
-
-
-@dataclass(frozen=True)
-class Hello:
-    """What a node tells the other when they meet."""
-
+class State(NamedTuple):
     role: Role
+    conn: Conn
     disk: Disk
-    current: int
-    bitmap: int
-    history: tuple[int, int]
-    crashed: bool
-    changes: int
-    two_primaries: bool
-    discard: bool
-    stuck: bool
-    first: bool
-    exposed: int = 0
-    verify_alg: str = ""
+    peer_role: Role
+    peer_disk: Disk
 
-    def as_dict(self) -> dict[str, object]:
-        """For the wire."""
-        return asdict(self)
+    @property
+    def lacks_data(self) -> bool:
+        return self.role is Role.PRIMARY and max(self.disk, self.peer_disk) < Disk.UPTODATE
 
-    @classmethod
-    def from_dict(cls, data: Mapping[str, Any]) -> Hello:
-        """From the wire."""
-        typed = {"role": Role(data["role"]), "disk": Disk(data["disk"]), "history": tuple(data["history"])}
-        return cls(**{**data, **typed})
+    @property
+    def is_unfenced(self) -> bool:
+        return self.role is Role.PRIMARY and self.conn in UNLINKED and self.peer_disk > Disk.OUTDATED
 
-
-def compare(mine: Hello, peer: Hello) -> int:
-    """Whose data is newer [drbd_uuid_compare].
-
-    0 the same, 1 mine (by the bitmap), 2 mine (full sync), negative the peer's; 100 split brain,
-    -100 split brain that only the history tells, -1000 unrelated.
-    """
-    if mine.current == JUST_CREATED or peer.current == JUST_CREATED:
-        return 2 * ((mine.current != JUST_CREATED) - (peer.current != JUST_CREATED))
-    if mine.current == peer.current:
-        return _compare_equal(mine, peer)
-    for newer, older, sign in ((peer, mine, -1), (mine, peer, 1)):
-        if older.current in (newer.bitmap, newer.history[0]):
-            return sign
-        if older.current == newer.history[1]:
-            return 2 * sign
-    if mine.bitmap and mine.bitmap == peer.bitmap:
-        return 100
-    return -100 if set(mine.history) & set(peer.history) - {0} else -1000
-
-
-def _compare_equal(mine: Hello, peer: Hello) -> int:
-    if mine.bitmap and not peer.bitmap:
-        return 1
-    if peer.bitmap and not mine.bitmap:
-        return -1
-    if mine.crashed and peer.crashed:
-        return 1 if mine.first else -1
-    return mine.crashed - peer.crashed
+    def sanitized(self) -> State:
+        """[sanitize_state]"""
+        if self.conn in UNLINKED:
+            is_known = self.peer_disk in (Disk.INCONSISTENT, Disk.OUTDATED)
+            return self._replace(peer_role=Role.UNKNOWN, peer_disk=self.peer_disk if is_known else Disk.UNKNOWN)
+        conn = Conn.CONNECTED if Disk.DISKLESS in (self.disk, self.peer_disk) else self.conn
+        mine, peers = (Disk.UPTODATE if disk >= Disk.OUTDATED else disk for disk in (self.disk, self.peer_disk))
+        mine, peers = {
+            Conn.BITMAP_SOURCE: (Disk.UPTODATE, min(peers, Disk.CONSISTENT)),
+            Conn.BITMAP_TARGET: (max(Disk.INCONSISTENT, min(mine, Disk.OUTDATED)), Disk.UPTODATE),
+            Conn.SOURCE: (Disk.UPTODATE, Disk.INCONSISTENT),
+            Conn.TARGET: (Disk.INCONSISTENT, Disk.UPTODATE),
+        }.get(conn, (mine, peers))
+        return self._replace(conn=conn, disk=mine, peer_disk=peers)
 
 
 @dataclass
 class Resource:
-    """One resource of one node, while it is up."""
+    """One resource of one node, while it is up. It begins without a disk."""
 
     meta: Meta
     options: Options
@@ -191,46 +78,51 @@ class Resource:
     disk: Disk = Disk.DISKLESS
     peer_role: Role = Role.UNKNOWN
     peer_disk: Disk = Disk.UNKNOWN
-    fenced_io: bool = False
+    awaits_fencing: bool = False  # [susp_fen]
+    awaits_data: bool = False  # [susp_nod]
     opens: int = 0
     epoch: int = 0
     crashed: bool = False
     discard: bool = False
     new_id_due: bool = False
+    renewed: bool = False  # a peer without a disk has yet to hear our new identifier
+    oops: bool = False  # the kernel has followed a null pointer
     promoting: bool = False
-    exposed: int = 0  # diskless: the identifier of the last data shown to the guest [ed_uuid]
-
-    def __post_init__(self) -> None:
-        """Attach the disk [drbd_adm_attach]."""
-        meta = self.meta
-        self.crashed = meta.primary
-        if meta.primary:
-            meta.dirty.add(0)
-        self.disk = attached(meta, self.options)
-        if meta.peer_outdated:
-            self.peer_disk = Disk.OUTDATED
-        self._save()
+    exposed: int = 0  # the identifier of the data that a guest last saw [ed_uuid]
 
     # What can be seen
 
     @property
+    def state(self) -> State:
+        return State(self.role, self.conn, self.disk, self.peer_role, self.peer_disk)
+
+    @property
     def linked(self) -> bool:
         """Is there a working connection?"""
-        return self.conn in (Conn.CONNECTED, Conn.SOURCE, Conn.TARGET, *VERIFYING)
+        return self.conn not in UNLINKED
+
+    @property
+    def has_disk(self) -> bool:
+        return self.disk >= Disk.INCONSISTENT
 
     @property
     def frozen(self) -> bool:
-        """Does all input and output wait?"""
-        no_data = max(self.disk, self.peer_disk if self.linked else Disk.DISKLESS) < Disk.UPTODATE
-        return self.role is Role.PRIMARY and (self.fenced_io or (self.options.suspend_no_data and no_data))
+        """Does all input and output wait? A demotion does not end that."""
+        return self.awaits_fencing or self.awaits_data
 
     @property
     def replicating(self) -> bool:
-        """Does a write go to the peer, too?"""
-        return self.linked and self.peer_disk is not Disk.DISKLESS
+        """Does a write go to the peer, too? [drbd_should_do_remote]"""
+        return self.peer_disk is Disk.UPTODATE or self.conn in (Conn.BITMAP_SOURCE, Conn.SOURCE)
+
+    @property
+    def unconfigured(self) -> bool:
+        return (self.conn, self.disk, self.role) == (Conn.STANDALONE, Disk.DISKLESS, Role.SECONDARY)
 
     def proc_line(self, minor: int) -> str:
         """The line of /proc/drbd [drbd_seq_show]."""
+        if self.unconfigured:
+            return f"{minor:2d}: cs:Unconfigured"
         protocol = " " if self.conn is Conn.STANDALONE else "C"
         flag = "s" if self.frozen else "r"
         return (f"{minor:2d}: cs:{self.conn} ro:{self.role}/{self.peer_role} "
@@ -239,116 +131,139 @@ class Resource:
     def hello(self) -> Hello:
         """What the peer has to know when we meet."""
         meta = self.meta
+        disk = attached(meta, self.options) if self.disk is Disk.NEGOTIATING else self.disk
         return Hello(
-            role=self.role, disk=self.disk, current=meta.current, bitmap=meta.bitmap, history=meta.history,
+            role=self.role, disk=disk, current=meta.current, bitmap=meta.bitmap, history=meta.history,
             crashed=self.crashed, changes=len(meta.dirty), two_primaries=self.options.two_primaries,
-            discard=self.discard, stuck=self.frozen and self.new_id_due, first=self.first,
-            exposed=self.exposed if self.role is Role.PRIMARY and self.disk is Disk.DISKLESS else 0,
-            verify_alg=self.options.verify_alg)
+            discard=self.discard, first=self.first, verify_alg=self.options.verify_alg)
 
     # Connections
 
-    def connect(self, discard: bool = False) -> list[Effect]:
-        """Begin to look for the peer."""
+    def connect(self, discard: bool = False, options: Options | None = None) -> list[Effect]:
+        """Begin to look for the peer. `options`: those of the resource's file."""
         if self.conn is not Conn.STANDALONE:
             raise Refused(10, "Failure: (102) Local address(port) already in use.")
-        self.discard = discard
+        self.discard, self.options = discard, options or self.options
         return self._change(conn=Conn.WAITING)
 
     def meet(self, peer: Hello) -> list[Effect]:
-        """Both told who they are: connect, resync, or part again [drbd_sync_handshake, receive_state]."""
-        if (peer.two_primaries, peer.verify_alg) != (self.options.two_primaries, self.options.verify_alg):
-            return self._part(Conn.STANDALONE)
-        mine = self.hello()
-        if mine.exposed not in (0, peer.current):  # "can only connect to data with current UUID" [receive_uuids]
-            return self._part(Conn.STANDALONE)
-        if peer.exposed not in (0, mine.current):
-            return self._part(Conn.WAITING)
-        diskless = Disk.DISKLESS in (self.disk, peer.disk)  # then there is nothing to compare, and nothing to resync
-        winner = 0 if diskless else self._winner(mine, peer)
-        if abs(winner) >= 100:
-            alarm = [Effect.SPLIT_BRAIN] if abs(winner) == 100 else []
-            return alarm + self._part(Conn.STANDALONE)
-        if self.role is peer.role is Role.PRIMARY and not self.options.two_primaries:
-            return self._part(Conn.WAITING if winner < 0 else Conn.STANDALONE)
-        if _cannot_sync(winner, self.role, self.disk) or _cannot_sync(-winner, peer.role, peer.disk):
-            return self._part(Conn.STANDALONE)
-        if winner == 0 and (_may_have_lost(peer, mine) or _may_have_lost(mine, peer)):
-            if mine.stuck:
-                self._new_id()
-                self.new_id_due = False
-            return self._part(Conn.WAITING)
-        return self._join(winner, peer)
-
-    def _winner(self, mine: Hello, peer: Hello) -> int:
-        winner = compare(mine, peer)
-        primaries = (mine.role, peer.role).count(Role.PRIMARY)
-        if winner == 100 and not primaries and self.options.after_sb_0pri == "discard-zero-changes":
-            winner = (not peer.changes) - (not mine.changes) or 100
-        if abs(winner) == 100 and mine.discard != peer.discard:
-            winner = -1 if mine.discard else 1
-        return winner
-
-    def _part(self, conn: Conn) -> list[Effect]:
-        """A refused handshake: what we believed of the peer's disk is gone nevertheless."""
-        self.peer_disk = Disk.UNKNOWN
-        effects = self._change(conn=conn, closed=True)
-        return [Effect.CLOSE, *effects]
-
-    def _join(self, winner: int, peer: Hello) -> list[Effect]:
+        """Connect, or refuse the peer. It decides for itself [receive_protocol, receive_state]."""
+        mine, self.discard = self.hello(), False
+        options_differ = (peer.two_primaries, peer.verify_alg) != (mine.two_primaries, mine.verify_alg)
+        if options_differ or (mine.discard and peer.discard) or self._shows_other_data(peer):
+            return self.hang_up(Conn.STANDALONE)
+        conn, alarms = self._negotiate(mine, peer)
+        if conn is Conn.CONNECTED and peer.disk is Disk.CONSISTENT and self.frozen and self.new_id_due:
+            # The rebooted peer may have lost what it had confirmed. So the next attempt begins a resync.
+            self._new_id()
+            self.new_id_due = False
+            return [Effect.END_WRITES, *self.hang_up()]
+        if conn is None or self._refusal(conn=conn, peer_role=peer.role, peer_disk=peer.disk):
+            return alarms + self.hang_up(Conn.STANDALONE)
         self.epoch += 1
-        self.discard = False
-        if self.disk is Disk.DISKLESS:
+        return self._join(conn, peer)
+
+    def meet_disk(self, peer: Hello) -> list[Effect]:
+        """One of the connected nodes attaches its disk. It hears from the other only if that one agrees."""
+        if self._shows_other_data(peer):
+            return self.hang_up(Conn.STANDALONE)
+        conn, alarms = self._negotiate(self.hello(), peer)
+        if conn is not None:
+            return self._join(conn, peer)
+        return alarms + (self.disk_failed() if self.disk is Disk.NEGOTIATING else [])
+
+    def _shows_other_data(self, peer: Hello) -> bool:
+        """A primary without a disk "can only connect to data with current UUID" [receive_uuids]."""
+        has_none = self.role is Role.PRIMARY and not self.has_disk and (not self.linked or not self.peer_disk)
+        return has_none and peer.disk is not Disk.DISKLESS and peer.current != self.exposed
+
+    def _negotiate(self, mine: Hello, peer: Hello) -> tuple[Conn | None, list[Effect]]:
+        """None is a refusal [drbd_sync_handshake]."""
+        if Disk.DISKLESS in (mine.disk, peer.disk):
+            return Conn.CONNECTED, []
+        found, meta = winner(mine, peer, self.options.after_sb_0pri), self.meta
+        if missed_start(mine, peer):
+            meta.bitmap, meta.history = meta.history[0], (meta.history[1], meta.history[1])
+        if abs(found) >= SPLIT:
+            return None, [Effect.SPLIT_BRAIN] if abs(found) == SPLIT else []
+        is_in_use = self.role is Role.PRIMARY and self.disk >= Disk.CONSISTENT
+        if (found > 0 and mine.disk is Disk.INCONSISTENT) or (found < 0 and is_in_use):
+            return None, []
+        if abs(found) == FULL:
+            meta.dirty.add(0)
+        return Conn.BITMAP_SOURCE if found > 0 else Conn.BITMAP_TARGET if found else Conn.CONNECTED, []
+
+    def _join(self, conn: Conn, peer: Hello) -> list[Effect]:
+        if not self.has_disk and peer.disk is not Disk.DISKLESS and (self.linked or self.role is Role.PRIMARY):
             self.exposed = peer.current
+        disk = self.disk if conn is Conn.BITMAP_TARGET else self.hello().disk
+        return self._change(conn=conn, disk=disk, peer_role=peer.role, peer_disk=peer.disk)
+
+    def begin_resync(self) -> int:
+        """As the source. Return the target's identifier for that time [drbd_gen_and_send_sync_uuid]."""
         meta = self.meta
-        mine, theirs = _negotiated(self.disk), _negotiated(peer.disk)
-        if winner > 0:
-            unheard = peer.current == meta.history[0] and meta.bitmap == _sync_id(meta.current, peer.current)
-            if not unheard:  # else the peer knows nothing of our last start [rule 51]
-                meta.history = (meta.bitmap, meta.history[0]) if meta.bitmap else meta.history
-                meta.bitmap = _sync_id(meta.current, meta.bitmap)
-            bad = Disk.INCONSISTENT
-            return self._change(conn=Conn.SOURCE, peer_role=peer.role, disk=mine, peer_disk=bad)
-        if winner < 0:
-            return [Effect.BEFORE_TARGET, *self._change(
-                conn=Conn.TARGET, peer_role=peer.role, disk=Disk.INCONSISTENT, peer_disk=theirs)]
-        self.crashed = False
-        return self._change(conn=Conn.CONNECTED, peer_role=peer.role, disk=mine, peer_disk=theirs)
+        self._change(conn=Conn.SOURCE)
+        meta.set_bitmap(self.fresh() if meta.bitmap in (0, JUST_CREATED) else meta.bitmap + SYNC_OFFSET)
+        return meta.bitmap
 
-    def overwritten(self, identifier: int) -> list[Effect]:
-        """The source began: our copy is one in between now [receive_sync_uuid]."""
-        self.meta.current, self.meta.bitmap = identifier, 0
-        return self._change()
+    def offered_resync(self, identifier: int) -> list[Effect]:
+        """The target loses its identifiers before it asks its handler [receive_sync_uuid]."""
+        self.meta.current = self.exposed = identifier
+        self.meta.bitmap = 0
+        return [Effect.BEFORE_TARGET]
 
-    def synced(self, peer_current: int) -> list[Effect]:
-        """The resync is finished; the source's identifier is now that of both [drbd_resync_finished]."""
-        source, meta = self.conn is Conn.SOURCE, self.meta
-        older = meta.bitmap if source else meta.current
-        meta.current, meta.bitmap, meta.history = peer_current, 0, (older, meta.history[0])
+    def resync_answered(self, code: int) -> list[Effect]:
+        """The handler before-resync-target has ended [drbd_start_resync]."""
+        return self.hang_up(Conn.STANDALONE) if code else self._change(conn=Conn.TARGET)
+
+    def synced(self, source: Hello) -> list[Effect]:
+        """The resync is finished, and both have the source's identifiers [drbd_resync_finished]."""
+        meta, is_source = self.meta, self.conn is Conn.SOURCE
+        meta.current, meta.bitmap, meta.history = source.current, source.bitmap, source.history
+        meta.set_bitmap(0)
         meta.dirty.clear()
-        self.crashed = False
-        if not source:
-            return [Effect.AFTER_TARGET, *self._change(conn=Conn.CONNECTED, disk=Disk.UPTODATE)]
-        unfence = [] if self.options.fencing is Fencing.DONT_CARE else [Effect.UNFENCE]
-        return [*unfence, *self._change(conn=Conn.CONNECTED, peer_disk=Disk.UPTODATE)]
+        self._change(conn=Conn.CONNECTED, disk=Disk.UPTODATE, peer_disk=Disk.UPTODATE)
+        if not is_source:
+            return [Effect.AFTER_TARGET]
+        return [] if self.options.fencing is Fencing.DONT_CARE else [Effect.UNFENCE]
 
     def lost(self) -> list[Effect]:
         """The peer does not answer any more, or closed the connection."""
-        return self._change(conn=Conn.WAITING, closed=True) if self.linked else []
+        return self.hang_up() if self.linked else []
+
+    def hang_up(self, conn: Conn = Conn.WAITING, **disks: Disk) -> list[Effect]:
+        """A connection ends, or an attempt at one [conn_disconnect]."""
+        if self.disk is Disk.NEGOTIATING:
+            disks = {"disk": self.hello().disk if self.exposed == self.meta.current else Disk.DISKLESS}
+        self._change(conn=conn, **disks)
+        return [Effect.CLOSE, Effect.FENCE] if self.state.is_unfenced and self._asks_handler() else [Effect.CLOSE]
 
     def peer_is(self, role: Role, disk: Disk, current: int = 0) -> list[Effect]:
-        """The peer says what it is now; `current`: of which data it is [receive_uuids]."""
+        """The peer says what it is now. `current`: its identifier, if it has renewed that [receive_uuids]."""
         if not self.linked:
             return []
-        if self.disk is Disk.DISKLESS:
+        if not self.has_disk:
             self.exposed = current or self.exposed
-        return self._change(peer_role=role, peer_disk=self.peer_disk if self.conn is Conn.SOURCE else disk)
+        is_forced = (self.conn, self.peer_disk, disk) == (Conn.CONNECTED, Disk.INCONSISTENT, Disk.UPTODATE)
+        return self._change(peer_role=role, peer_disk=disk if is_forced or disk is Disk.DISKLESS else self.peer_disk)
 
     def disconnect(self) -> list[Effect]:
-        """Part at once; the peer is to hear (or, by force, not to hear) of it from the world."""
+        """Part at once, without the peer's consent."""
         if self.conn is Conn.STANDALONE:
             raise Refused(10, "Failure: (162) Invalid configuration request\nunknown connection")
-        return [Effect.CLOSE, *self._change(conn=Conn.STANDALONE, closed=True)]
+        return self.hang_up(Conn.STANDALONE)
+
+    def can_part_gracefully(self) -> bool:
+        """Raise Refused if a primary would lose its data, or could not outdate its peer [conn_try_disconnect]."""
+        if not self.linked:
+            return False
+        if self._refusal(conn=Conn.STANDALONE) == NO_DATA:
+            raise Refused(*NO_DATA)
+        if self.peer_role is not Role.PRIMARY or self.options.fencing is Fencing.DONT_CARE:
+            return True
+        if self.disk is Disk.UPTODATE and (self.role is Role.PRIMARY or self.peer_disk < Disk.UPTODATE):
+            raise Refused(*BY_PEER)
+        return self.has_disk
 
     @property
     def leaves_a_primary(self) -> bool:
@@ -361,15 +276,12 @@ class Resource:
 
         `stale`: it was so when the peer was asked, which may have closed the connection since.
         """
-        disk, peer_disk = self.disk, self.peer_disk
-        if self.options.fencing is not Fencing.DONT_CARE and self.linked:
-            if self.role is Role.PRIMARY:
-                peer_disk = min(peer_disk, Disk.OUTDATED)
-            elif self.peer_role is Role.PRIMARY:
-                disk = min(disk, Disk.OUTDATED)
-        disk = min(disk, Disk.OUTDATED) if stale else disk
         conn = Conn.STANDALONE if leaving else Conn.WAITING
-        return [Effect.CLOSE, *self._change(conn=conn, disk=disk, peer_disk=peer_disk, closed=True)]
+        if stale or self.leaves_a_primary:
+            return self.hang_up(conn, disk=min(self.disk, Disk.OUTDATED))
+        if self.linked and self._refusal(conn=conn) == NOT_FENCED:
+            return self.hang_up(conn, peer_disk=Disk.OUTDATED)
+        return self.hang_up(conn)
 
     # Roles
 
@@ -382,49 +294,43 @@ class Resource:
             self.promoting = False
 
     def _promote(self, force: bool) -> Generator[Step, object, list[Effect]]:
-        tries, disk = 0, self.disk
-        refusal = Refused(11, "State change failed")
+        tries, forced, disks = 0, False, dict[str, Disk]()
         while tries < TRIES:
             tries += 1
-            refused = self._promotion(max(disk, self.disk) if self.peer_disk <= Disk.OUTDATED else self.disk)
-            if refused is None:
+            refusal = self._refusal(role=Role.PRIMARY, **disks)
+            if refusal is None:
                 if not self.linked or (yield Step.ASK) is True:
-                    return self._become_primary(max(disk, self.disk))
-                refusal = Refused(11, "State change failed: (-10) State change was refused by peer node")
-                continue
-            refusal = refused
-            if force and not self.linked and self.disk > Disk.DISKLESS:
-                disk, self.peer_disk = Disk.UPTODATE, Disk.OUTDATED
-            elif refused.code == 11 and self.linked:
+                    return self._become_primary(forced, disks)
+                refusal = BY_PEER
+            elif refusal == NO_DATA and force and self.has_disk:
+                disks["disk"], forced = Disk.UPTODATE, True
+            elif refusal == NO_DATA and self.disk is Disk.CONSISTENT:
+                if (yield from self._fence_peer()):
+                    disks["disk"] = Disk.UPTODATE
+            elif refusal == NOT_FENCED:
+                if not (yield from self._fence_peer()) and force:
+                    disks["peer_disk"] = Disk.OUTDATED
+            elif refusal == TWO_PRIMARIES:
                 yield Step.WAIT
                 tries = max(tries, TRIES - 1)
-            elif refused.code == 11 or self.disk is Disk.CONSISTENT:
-                if self._can_fence():
-                    code = yield Step.FENCE
-                    self.fence_answered(int(str(code)), self.epoch)
-                    if self.peer_disk <= Disk.OUTDATED and self.disk is Disk.CONSISTENT:
-                        disk = Disk.UPTODATE
             else:
                 break
-        raise refusal
+        raise Refused(*refusal)
 
-    def _promotion(self, disk: Disk) -> Refused | None:
-        """Why not [is_valid_state]."""
-        if self.linked and self.peer_role is Role.PRIMARY and not self.options.two_primaries:
-            return Refused(11, "State change failed: (-1) Multiple primaries not allowed by config")
-        no_data = Refused(17, "State change failed: (-2) Need access to UpToDate data")
-        if max(disk, self.peer_disk if self.linked else Disk.DISKLESS) < Disk.UPTODATE:
-            return no_data
-        fencing = self.options.fencing is not Fencing.DONT_CARE
-        if fencing and not self.linked and self.peer_disk >= Disk.UNKNOWN:
-            return Refused(11, "State change failed: (-7) Refusing to be Primary while peer is not outdated")
-        return None
+    def _fence_peer(self) -> Generator[Step, object, bool]:
+        if not self._asks_handler():
+            return False
+        self.fence_answered(int(str((yield Step.FENCE))), self.epoch)
+        return self.peer_disk <= Disk.OUTDATED
 
-    def _become_primary(self, disk: Disk) -> list[Effect]:
-        effects = self._change(role=Role.PRIMARY, disk=self.disk if self.linked else disk)
-        if not self.linked and not self.meta.bitmap:
+    def _become_primary(self, forced: bool, disks: dict[str, Disk]) -> list[Effect]:
+        """With force, both this and _after() renew the identifier. The shared one is then lost."""
+        self._change(role=Role.PRIMARY, **disks)
+        self.discard = False
+        is_alone = not self.linked or self.peer_disk is Disk.DISKLESS
+        if self.has_disk and (forced or (is_alone and not self.meta.bitmap)):
             self._new_id()
-        return effects
+        return []
 
     def consents(self) -> bool:
         """May the peer become Primary?"""
@@ -435,12 +341,14 @@ class Resource:
         """Become Secondary."""
         if self.opens:
             raise Refused(11, "State change failed: (-12) Device is held open by someone")
-        self.fenced_io = self.new_id_due = False
         return self._change(role=Role.SECONDARY)
 
     # Fencing
 
-    def _can_fence(self) -> bool:
+    def _asks_handler(self) -> bool:
+        """Without a usable copy, the writes only wait for data [conn_try_outdate_peer]."""
+        if self.disk < Disk.CONSISTENT:
+            self.awaits_fencing = False
         return self.options.fencing is not Fencing.DONT_CARE and self.disk >= Disk.CONSISTENT
 
     def fence_answered(self, code: int, epoch: int) -> list[Effect]:
@@ -460,7 +368,7 @@ class Resource:
         if self.linked:
             return []
         if self.role is Role.PRIMARY:
-            raise Refused(17, "State change failed: (-2) Need access to UpToDate data")
+            raise Refused(*NO_DATA)
         if self.disk <= Disk.INCONSISTENT:
             raise Refused(5, "State change failed: (-13) Disk state is lower than outdated")
         return self._change(disk=Disk.OUTDATED)
@@ -469,14 +377,15 @@ class Resource:
         """Thaw by hand."""
         if self.new_id_due:
             self._new_id()
-        self.fenced_io = self.new_id_due = False
+        self.awaits_fencing = self.awaits_data = self.new_id_due = False
         return []
 
     # Data
 
     def write(self, block: int) -> None:
         """The guest wrote a block that the peer does not have."""
-        self.meta.dirty.add(block)
+        if self.has_disk:
+            self.meta.dirty.add(block)
 
     def set_verify_alg(self, name: str) -> None:
         """By net-options [drbd_adm_net_opts]."""
@@ -505,22 +414,26 @@ class Resource:
         return self._change(conn=Conn.CONNECTED) if self.conn is Conn.VERIFY_SOURCE else []
 
     def disk_failed(self) -> list[Effect]:
-        """The disk below fails: detach [on-io-error detach]."""
-        self.exposed = self.meta.current
-        return [Effect.IO_ERROR, *self._change(disk=Disk.DISKLESS)]
+        """With `on-io-error detach`, no handler runs."""
+        return self._change(disk=Disk.DISKLESS)
 
     def attach(self) -> list[Effect]:
-        """The disk below is back: as good as it was known to be, or a target while the peer has good data."""
+        """If the nodes are connected, meet_disk() must follow on both [drbd_adm_attach]."""
+        meta = self.meta
         if self.disk is not Disk.DISKLESS:
             raise Refused(10, "Failure: (124) Device is attached to a disk (use detach first)")
-        if self.linked and self.peer_disk is Disk.UPTODATE:
-            return self._change(conn=Conn.TARGET, disk=Disk.INCONSISTENT)
-        return self._change(disk=attached(self.meta, self.options))
-
-    def peer_attached(self) -> list[Effect]:
-        """The peer's disk is back, and gets what it missed from ours."""
-        self.meta.bitmap = self.meta.bitmap or _sync_id(self.meta.current, 0)
-        return self._change(conn=Conn.SOURCE, peer_disk=Disk.INCONSISTENT)
+        if meta.primary and meta.active:  # drbdmeta apply-al
+            meta.dirty.add(0)
+        meta.active = False
+        is_in_use = Role.PRIMARY in (self.role, self.peer_role)
+        if is_in_use and self.peer_disk is not Disk.UPTODATE and self.exposed not in (0, meta.current):
+            raise Refused(10, "Failure: (150) Can only attach to the data we lost last (see kernel log).")
+        self.crashed = meta.primary
+        if self.linked:
+            return self._change(disk=Disk.NEGOTIATING)
+        peer_disk = Disk.OUTDATED if meta.peer_outdated else self.peer_disk
+        disk = attached(replace(meta, peer_outdated=peer_disk is Disk.OUTDATED), self.options)
+        return self._change(disk=disk, peer_disk=peer_disk)
 
     def spoil(self, disk: Disk) -> list[Effect]:
         """Declare our copy bad by hand."""
@@ -536,99 +449,75 @@ class Resource:
 
     # Every change goes through here
 
-    def _change(self, *, role: Role | None = None, conn: Conn | None = None,
-                disk: Disk | None = None, peer_role: Role | None = None,
-                peer_disk: Disk | None = None, closed: bool = False) -> list[Effect]:
-        was_primary, had = self.role is Role.PRIMARY, self.peer_disk
-        self.role, self.conn = role or self.role, conn or self.conn
-        self.disk = self.disk if disk is None else disk
-        self.peer_role = peer_role or self.peer_role
-        self.peer_disk = self.peer_disk if peer_disk is None else peer_disk
-        self._sanitize()
-        self._after(had)
+    def _refusal(self, **changes: object) -> tuple[int, str] | None:
+        """A state that is already invalid may change to one that is invalid in the same way [_drbd_set_state]."""
+        found = self._objection(self.state._replace(**changes).sanitized())
+        return None if found == self._objection(self.state) else found
+
+    def _objection(self, state: State) -> tuple[int, str] | None:
+        """[is_valid_state]"""
+        if state.role is state.peer_role is Role.PRIMARY and not self.options.two_primaries:
+            return TWO_PRIMARIES
+        if state.lacks_data:
+            return NO_DATA
+        return NOT_FENCED if state.is_unfenced and self.options.fencing is not Fencing.DONT_CARE else None
+
+    def _change(self, **changes: object) -> list[Effect]:
+        old, new = self.state, self.state._replace(**changes).sanitized()
+        if new == old:
+            return []
+        if self.options.fencing is Fencing.STONITH and self.has_disk and new.is_unfenced and not old.is_unfenced:
+            self.awaits_fencing = True
+        if self.options.suspend_no_data and new.lacks_data and not old.lacks_data:
+            self.awaits_data = True
+        self.role, self.conn, self.disk, self.peer_role, self.peer_disk = new
+        if old.disk < Disk.CONSISTENT <= new.disk:
+            self.exposed = self.meta.current
         self._save()
-        alone = closed and was_primary and not self.linked and self.peer_disk >= Disk.UNKNOWN
-        return [Effect.FENCE] if alone and self._can_fence() else []
+        return self._after(old)
 
-    def _sanitize(self) -> None:
-        """[sanitize_state]"""
-        if self.linked:
-            return
-        self.peer_role = Role.UNKNOWN
-        if self.peer_disk > Disk.UNKNOWN or self.peer_disk < Disk.INCONSISTENT:
-            self.peer_disk = Disk.UNKNOWN
-        stonith = self.options.fencing is Fencing.STONITH
-        if stonith and self.role is Role.PRIMARY and self.peer_disk > Disk.OUTDATED:
-            self.fenced_io = True
-
-    def _after(self, had: Disk) -> None:
+    def _after(self, old: State) -> list[Effect]:
         """[after_state_ch, w_after_conn_state_ch]"""
-        lost_copy = _has_data(had) and not _has_data(self.peer_disk)
-        written = Role.PRIMARY in (self.role, self.peer_role)
-        if lost_copy and written and not self.meta.bitmap and self.disk is Disk.UPTODATE:
-            if self.fenced_io:
-                self.new_id_due = True
-            else:
+        if self.disk is self.peer_disk is Disk.UPTODATE:
+            self.crashed = False
+        if (self.linked and old.conn in UNLINKED) or (self.disk is Disk.UPTODATE and old.disk <= Disk.NEGOTIATING):
+            self.awaits_data = False  # also if the peer has no data either
+        if self.awaits_fencing and self.linked:
+            self.awaits_fencing = self.new_id_due = False
+        if self.disk is Disk.UPTODATE and not self.meta.bitmap and Role.PRIMARY in (self.role, self.peer_role):
+            lost_copy = _has_lost_contact(old.peer_disk, self.peer_disk)
+            serves_peer = self.peer_disk is Disk.DISKLESS and old.peer_role is not self.peer_role is Role.PRIMARY
+            self.new_id_due |= lost_copy and self.frozen
+            if serves_peer or (lost_copy and not self.frozen):
                 self._new_id()
-        if self.fenced_io and (self.linked or self.peer_disk <= Disk.OUTDATED):
-            if self.new_id_due and not self.linked:
+        if self.awaits_fencing and self.peer_disk <= Disk.OUTDATED:
+            if self.new_id_due:
                 self._new_id()
-            self.fenced_io = self.new_id_due = False
+            self.awaits_fencing = self.new_id_due = False
+            return [Effect.END_WRITES]
+        return []
 
     def _new_id(self) -> None:
-        """[drbd_uuid_new_current]"""
-        meta = self.meta
-        if meta.bitmap:
-            meta.history = (meta.bitmap, meta.history[0])
-        meta.current, meta.bitmap = self.fresh(), meta.current
+        """It keeps no history [drbd_uuid_new_current]."""
+        self.oops |= not self.has_disk
+        if self.has_disk:
+            self.meta.bitmap = self.meta.current
+            self.meta.current = self.exposed = self.fresh()
+            self.renewed = True
 
     def _save(self) -> None:
-        meta = self.meta
-        meta.primary = self.role is Role.PRIMARY or self.crashed
-        if self.disk is not Disk.DISKLESS:
-            meta.consistent, meta.up_to_date = self.disk > Disk.INCONSISTENT, self.disk > Disk.OUTDATED
-            meta.connected = self.linked
-        meta.peer_outdated = Disk.INCONSISTENT <= self.peer_disk <= Disk.OUTDATED
+        if not self.has_disk:
+            return
+        meta, serves_peer = self.meta, self.peer_role is Role.PRIMARY and self.peer_disk is Disk.DISKLESS
+        meta.primary = self.role is Role.PRIMARY or serves_peer or self.crashed
+        meta.consistent, meta.up_to_date = self.disk > Disk.INCONSISTENT, self.disk > Disk.OUTDATED
+        meta.connected = self.linked
+        meta.peer_outdated = self.peer_disk in (Disk.INCONSISTENT, Disk.OUTDATED)
 
 
-def attached(meta: Meta, options: Options) -> Disk:
-    """How good a copy is, as far as it can tell without its peer."""
-    if not meta.consistent:
-        return Disk.INCONSISTENT
-    if not meta.up_to_date:
-        return Disk.OUTDATED
-    sure = options.fencing is Fencing.DONT_CARE or meta.peer_outdated
-    return Disk.UPTODATE if sure else Disk.CONSISTENT
-
-
-def _cannot_sync(winner: int, role: Role, disk: Disk) -> bool:
-    """A source must have data; a target must not be in use."""
-    if winner > 0:
-        return disk <= Disk.INCONSISTENT
-    return winner < 0 and role is Role.PRIMARY and disk >= Disk.CONSISTENT
-
-
-def _may_have_lost(node: Hello, peer: Hello) -> bool:
-    """A peer that rebooted may have lost what was on its way: what is frozen cannot just be sent again."""
-    return peer.stuck and node.disk is Disk.CONSISTENT
-
-
-def _negotiated(disk: Disk) -> Disk:
-    """While connected nobody is only Consistent or Outdated: they agreed."""
-    return Disk.UPTODATE if disk in (Disk.CONSISTENT, Disk.OUTDATED) else disk
-
-
-def _has_data(disk: Disk) -> bool:
-    return disk in (Disk.INCONSISTENT, Disk.CONSISTENT, Disk.UPTODATE)
-
-
-def _sync_id(current: int, bitmap: int) -> int:
-    """The identifier of a copy that is being overwritten [drbd_gen_and_send_sync_uuid]."""
-    return (bitmap or current) + (1 << 48)
-
-
-def outdated(meta: Meta) -> Meta:
-    """The meta-data of a resource that is down, marked stale."""
-    if not meta.consistent:
-        raise Refused(5, "State change failed: (-13) Disk state is lower than outdated")
-    return replace(meta, up_to_date=False)
+def _has_lost_contact(old: Disk, new: Disk) -> bool:
+    """[lost_contact_to_peer_data]"""
+    if old is Disk.UNKNOWN:
+        return new in (Disk.DISKLESS, Disk.OUTDATED)
+    with_data = (Disk.INCONSISTENT, Disk.CONSISTENT, Disk.UPTODATE)
+    return old in with_data and new not in with_data

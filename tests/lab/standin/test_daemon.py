@@ -12,7 +12,7 @@ import pytest
 from tests.lab.container import META
 from tests.lab.standin import daemon
 from tests.lab.standin.config import Config, Volume
-from tests.lab.standin.model import Options
+from tests.lab.standin.terms import Options
 
 
 def calls_for_a_write(folder: Path, resources: int) -> int:

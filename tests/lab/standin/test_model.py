@@ -7,19 +7,8 @@ from itertools import count
 
 import pytest
 
-from tests.lab.standin.model import (
-    JUST_CREATED,
-    Conn,
-    Disk,
-    Effect,
-    Fencing,
-    Meta,
-    Options,
-    Refused,
-    Resource,
-    Role,
-    Step,
-)
+from tests.lab.standin.model import Resource
+from tests.lab.standin.terms import JUST_CREATED, Conn, Disk, Effect, Fencing, Meta, Options, Refused, Role, Step
 
 STONITH = Options(fencing=Fencing.STONITH, after_sb_0pri="discard-zero-changes")
 GOOD = {"current": 0x100, "consistent": True, "up_to_date": True}
@@ -38,7 +27,9 @@ class World:
 
     def attach(self, node: int) -> Resource:
         """A node boots."""
-        return Resource(self.metas[node], self.options, self.fresh, first=node == 0)
+        resource = Resource(self.metas[node], self.options, self.fresh, first=node == 0)
+        resource.attach()
+        return resource
 
     def reboot(self, node: int) -> Resource:
         """A node loses power, the other sees it, and it comes back without a connection."""
@@ -57,23 +48,28 @@ class World:
         for node, peer in zip(self.nodes, reversed(linked), strict=True):
             if not peer:
                 node.lost()
-        for source, target in (self.nodes, self.nodes[::-1]):
-            if source.conn is Conn.SOURCE and target.conn is Conn.TARGET:
-                target.overwritten(source.meta.bitmap)
+        self.begin_resync()
+
+    def begin_resync(self) -> None:
+        for source, target, effects in zip(self.nodes[::-1], self.nodes, self.effects, strict=True):
+            if source.conn is Conn.BITMAP_SOURCE and target.conn is Conn.BITMAP_TARGET:
+                effects += target.offered_resync(source.begin_resync()) + target.resync_answered(0)
 
     def half_connect(self, node: int) -> None:
         """Both send their greeting, but the answer comes too late for one of them."""
         self.nodes[node].meet(self.nodes[1 - node].hello())
+        if self.nodes[node].conn is Conn.BITMAP_SOURCE:
+            self.nodes[node].begin_resync()
         self.nodes[node].lost()
 
     def sync(self) -> list[list[Effect]]:
         """The resync ends."""
         source = next(node for node in self.nodes if node.conn is Conn.SOURCE)
-        return [node.synced(source.meta.current) for node in self.nodes]
+        return [node.synced(source.hello()) for node in self.nodes]
 
     def lose(self) -> None:
         """The wire is cut, and both notice."""
-        self.effects = [node.lost() for node in self.nodes]
+        self.effects = [[effect for effect in node.lost() if effect is not Effect.CLOSE] for node in self.nodes]
 
     def promote(self, node: int, code: int = 1, force: bool = False) -> int:
         """drbdadm primary; its exit code."""
@@ -263,16 +259,16 @@ def test_fake_drbd_remembers_across_a_reboot_that_its_peer_is_outdated(world: Wo
 
 
 def test_fake_drbd_keeps_the_old_primary_frozen_after_a_failover_and_resyncs_it_after_a_reboot(world: World) -> None:
-    """There is no split brain, and the promoted node forgets that it has outdated its peer."""
+    """There is no split brain, and the promoted node still knows that it has outdated its peer."""
     world.promote(0)
     world.nodes[1].lost()
     assert world.promote(1, code=5) == 0
     world.nodes[0].lost()
     world.connect()
     assert not any(Effect.SPLIT_BRAIN in effects for effects in world.effects)
-    assert Effect.FENCE in world.effects[1]
+    assert Effect.FENCE not in world.effects[1]
     assert world.nodes[1].conn is Conn.STANDALONE
-    assert (world.nodes[1].peer_disk, world.metas[1].peer_outdated) == (Disk.UNKNOWN, False)
+    assert (world.nodes[1].peer_disk, world.metas[1].peer_outdated) == (Disk.OUTDATED, True)
     assert world.nodes[0].frozen
     world.reboot(0)
     world.connect()
@@ -327,7 +323,7 @@ def test_fake_drbd_refuses_to_reconnect_a_sync_source_after_its_target_was_promo
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
     world.connect()
-    world.nodes[1].synced(world.metas[0].current)
+    world.nodes[1].synced(world.nodes[0].hello())
     world.lose()
     assert world.promote(1, code=7) == 0
     world.nodes[1].demote()
@@ -417,7 +413,7 @@ def test_fake_drbd_refuses_a_demotion_while_the_device_is_open(world: World) -> 
     world.nodes[0].opens = 0
     world.lose()
     world.nodes[0].demote()
-    assert not world.nodes[0].frozen
+    assert world.show()[0] == "WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown s"
 
 
 def test_fake_drbd_unfreezes_and_starts_a_new_data_generation_at_the_command_resume_io(world: World) -> None:
@@ -442,27 +438,23 @@ def test_fake_drbd_can_skip_the_initial_sync_only_on_new_disks() -> None:
 
 def test_fake_drbd_keeps_a_primary_running_diskless_after_its_disk_fails(world: World) -> None:
     world.promote(0)
-    assert world.nodes[0].disk_failed() == [Effect.IO_ERROR]
+    assert world.nodes[0].disk_failed() == []
     world.nodes[1].peer_is(Role.PRIMARY, Disk.DISKLESS)
     assert world.show()[0] == "Connected ro:Primary/Secondary ds:Diskless/UpToDate r"
     assert not world.nodes[0].frozen
 
 
-@pytest.mark.parametrize("promoted", [True, False])
-def test_fake_drbd_resyncs_a_reattached_disk_even_after_a_disconnection(world: World, promoted: bool) -> None:
-    """The source has an identifier for it, although nothing was written meanwhile."""
-    if promoted:
-        world.promote(0)
+def test_fake_drbd_resyncs_a_reattached_disk_even_after_a_disconnection(world: World) -> None:
+    world.promote(0)
     node, source = world.nodes[1], world.nodes[0]
     node.disk_failed()
     source.peer_is(Role.SECONDARY, Disk.DISKLESS)
     node.attach()
-    source.peer_attached()
-    node.overwritten(source.meta.bitmap)
+    source.meet_disk(node.hello())
+    node.meet_disk(source.hello())
+    world.begin_resync()
     assert [one.conn for one in world.nodes] == [Conn.SOURCE, Conn.TARGET] and node.meta.current
     world.lose()
-    if promoted:
-        source.fence_answered(4, source.epoch)
     world.connect()
     assert [one.conn for one in world.nodes] == [Conn.SOURCE, Conn.TARGET]
 

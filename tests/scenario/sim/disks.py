@@ -10,25 +10,15 @@ import itertools
 import random
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Any
 
 from kisscluster.cluster.decide.drbd_state import Drbd
-from tests.lab.standin.model import (
-    Conn,
-    Disk,
-    Effect,
-    Fencing,
-    Meta,
-    Options,
-    Refused,
-    Resource,
-    Role,
-    Step,
-    attached,
-    compare,
-    outdated,
-)
+from tests.lab.standin.handshake import Hello, winner
+from tests.lab.standin.model import Resource
+from tests.lab.standin.terms import Conn, Disk, Effect, Fencing, Meta, Options, Refused, Role, Step, outdated
 from tests.scenario.language import NODES
 from tests.scenario.sim.backing import Backing
 from tests.scenario.sim.clock import Clock, Life, Task, Timer
@@ -63,6 +53,11 @@ class History:
         return content == write
 
 
+@cache
+def _parsed(conn: Conn, role: Role, peer_role: Role, disk: Disk, peer_disk: Disk, frozen: bool) -> Drbd | None:
+    return Drbd.parse(f"{conn} {role}/{peer_role} {disk}/{peer_disk} {'s' if frozen else 'r'}")
+
+
 class Side:
     """One node's half of a VM's mirrored disk."""
 
@@ -83,7 +78,7 @@ class Side:
         self.waiting: list[Callable[[], object]] = []
         self.unacknowledged: dict[int, Callable[[bool], object]] = {}
         self.asking: Task | None = None
-        self.announced: tuple[Role, Disk, int] | None = None
+        self.announced: tuple[Role, Disk] | None = None
 
     @property
     def peer(self) -> Side:
@@ -93,11 +88,10 @@ class Side:
 
     def drbd(self) -> Drbd | None:
         """As /proc/drbd has it; None while the resource is not up."""
-        if self.state is None:
+        if self.state is None or self.state.unconfigured:
             return None
         state = self.state
-        return Drbd(str(state.conn), str(state.role), str(state.peer_role), str(state.disk), str(state.peer_disk),
-                    state.frozen)
+        return _parsed(state.conn, state.role, state.peer_role, state.disk, state.peer_disk, state.frozen)
 
     def was_outdated(self, within: float) -> bool:
         """It still is, or a resync has ended that only so many seconds ago."""
@@ -107,24 +101,16 @@ class Side:
     # Up and down
 
     def up(self, life: Life) -> None:
-        """Attach, and look for the peer."""
+        """Create the resource, without a disk and a connection."""
         self.life = life
         self.state = Resource(self.meta, OPTIONS, self.mirror.fresh, self.node == NODES[0])
-        if self.broken:
-            self.state.disk_failed()
-            self.settle()
-        else:
-            self.settle(self.state.connect())
-        self._seek()
+        self.mirror.clock.after(0, life, self._seek)
 
     def gone(self) -> None:
         """The machine's power is off: what was on its way is lost."""
         self.backing.power_off()
         if self.state is None:
             return
-        if self.linked_to and self.linked_to.state and self.linked_to.state.disk is Disk.DISKLESS:
-            # a peer without a disk learns a new identifier at once, not with the next message
-            self.linked_to.state.exposed = self.state.meta.current
         self.state = self.life = None
         self.waiting.clear()
         self.unacknowledged.clear()
@@ -149,21 +135,27 @@ class Side:
             return
         if state.disk is Disk.OUTDATED:
             self.outdated = self.mirror.clock.now
-        announced = (state.role, state.disk, state.meta.current)
+        announced = (state.role, state.disk)
         if self.linked_to and announced != self.announced:
             self.announced = announced
             self._send(lambda peer: peer._peer_is(*announced))
+        peer = self.linked_to
+        if peer and peer.linked_to is self and peer.state and not peer.state.has_disk and state.renewed:
+            peer.state.exposed = state.meta.current  # at once: a crash just before this message is left to a person
+        state.renewed = False
         self._release_writes()
         self.mirror.changed(self)
 
-    def _peer_is(self, role: Role, disk: Disk, current: int) -> None:
+    def _peer_is(self, role: Role, disk: Disk) -> None:
         if self.state:
-            self.settle(self.state.peer_is(role, disk, current))
+            self.settle(self.state.peer_is(role, disk))
 
     def _carry_out(self, effect: Effect) -> None:
         assert self.state and self.life
         if effect is Effect.CLOSE:
             self._hang_up()
+        elif effect is Effect.END_WRITES:
+            self._end_writes()
         elif effect is Effect.FENCE:
             epoch = self.state.epoch
             self.mirror.handler(self, "fence-peer", lambda code: self._answered(code, epoch))
@@ -182,23 +174,27 @@ class Side:
 
     def _may_be_target(self, code: int) -> None:
         """A handler that refuses drops the connection before a block is overwritten; the copy counts as Outdated."""
-        if code and self.state and self.state.conn is Conn.TARGET:
-            self.state.disk = Disk.OUTDATED
-            self.settle(self.state.disconnect())
+        if not code:
+            self.content = GARBAGE
+        self.settle(self.need().resync_answered(code))
+
+    def _end_writes(self) -> None:
+        """The peer will not confirm them."""
+        state, (writes, self.unacknowledged) = self.need(), (self.unacknowledged, {})
+        for number, done in writes.items():
+            is_here = self.mirror.history.contains(self.content, number)
+            if not is_here and state.has_disk:  # it was on its way to the peer alone
+                self.mirror.history.parents[number] = self.content
+                self.content = number
+            state.write(0)
+            done(is_here or state.has_disk)
 
     def _release_writes(self) -> None:
         state = self.state
         if state is None or state.frozen:
             return
         if not state.replicating and self.unacknowledged:
-            writes, self.unacknowledged = self.unacknowledged, {}
-            for number, done in writes.items():
-                is_here = self.mirror.history.contains(self.content, number)
-                if not is_here and state.disk is not Disk.DISKLESS:  # it was on its way to the peer alone
-                    self.mirror.history.parents[number] = self.content
-                    self.content = number
-                state.write(0)
-                done(True)
+            self._end_writes()
         waiting, self.waiting = self.waiting, []
         for action in waiting:
             action()
@@ -239,41 +235,40 @@ class Side:
     def begin_sync(self) -> None:
         """The target's data are worth nothing until the end."""
         peer = self.linked_to
-        if peer is None or self.state is None or self.state.conn is not Conn.SOURCE:
+        if peer is None or (self.need().conn, peer.need().conn) != (Conn.BITMAP_SOURCE, Conn.BITMAP_TARGET):
             return
-        if peer.state is None or peer.state.conn is not Conn.TARGET:
-            return  # it refused
-        peer.content = GARBAGE
-        peer.settle(peer.state.overwritten(self.state.meta.bitmap))
-        self.mirror.clock.after(self.mirror.pace.resync, self.life, self._finish_sync, peer)
+        self.meta.dirty |= peer.meta.dirty
+        peer.meta.dirty |= self.meta.dirty
+        peer.settle(peer.need().offered_resync(self.need().begin_resync()))
+        self.mirror.clock.after(self.mirror.pace.resync, self.life, self.finish_sync, self.meta.bitmap)
 
-    def _finish_sync(self, peer: Side) -> None:
-        if self.linked_to is not peer or self.state is None or self.state.conn is not Conn.SOURCE:
-            return
-        connection = self.connection
+    def finish_sync(self, identifier: int) -> None:
+        def is_running() -> bool:
+            return self.state is not None and self.state.conn is Conn.SOURCE and self.meta.bitmap == identifier
 
         def read() -> None:
-            if self.connection is connection and self.state and self.state.conn is Conn.SOURCE:
-                current = self.state.meta.current
-                self._send(lambda target: target.on_disk(lambda: target.synced(self.content, current)))
-        self.backing.request(self.life, read)
+            if is_running():
+                source = self.need().hello()
+                self._send(lambda target: target.on_disk(lambda: target.synced(self.content, source)))
+        if is_running():
+            self.backing.request(self.life, read)
 
     def on_disk(self, written: Callable[[], object]) -> None:
         """Write what the peer has sent. A connection that ends meanwhile gets no confirmation."""
         connection = self.connection
         self.backing.request(self.life, lambda: self.connection is connection and written())
 
-    def synced(self, content: int, current: int) -> None:
+    def synced(self, content: int, source: Hello) -> None:
         """The target has everything; the source hears of it a moment later."""
         if self.state is None or self.state.conn is not Conn.TARGET:
             return
         self.content = max(content, *self.unacknowledged, 0)  # a primary's own writes are on their way to the source
         self._send(Side._source_done)
-        self.settle(self.state.synced(current))
+        self.settle(self.state.synced(source))
 
     def _source_done(self) -> None:
         if self.state and self.state.conn is Conn.SOURCE:
-            self.settle(self.state.synced(self.state.meta.current))
+            self.settle(self.state.synced(self.state.hello()))
 
     def recheck(self) -> None:
         """Is the peer still there? If not, the kernel will notice."""
@@ -374,19 +369,23 @@ class Side:
 
     def adjust(self, life: Life) -> None:
         """`drbdadm adjust`: up, and connected or looking for the peer; it attaches first, and where that fails ends."""
-        fresh = self.state is None
-        if fresh:
+        if self.state is None:
             self.up(life)
-        if self.broken and self.need().disk is Disk.DISKLESS:
+        state = self.need()
+        if self.broken and state.disk is Disk.DISKLESS:
             raise Refused(1, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")
-        if fresh or self.state is None:
-            return
-        if not self.state.role is self.state.peer_role is Role.PRIMARY:
-            self.state.options = OPTIONS
-        if self.state.conn is Conn.STANDALONE:
-            self.settle(self.state.connect())
-        if not self.broken:
-            self.reattach()
+        stood_alone = state.conn is Conn.STANDALONE
+        try:
+            self.attach()
+            if stood_alone:
+                self.settle(state.connect(options=OPTIONS))
+            elif state.options != OPTIONS:
+                state.set_verify_alg("")
+                self.allow_two_primaries(False)
+        except Refused as refused:
+            raise Refused(1, str(refused)) from None
+        finally:
+            self.settle()
 
     def allow_two_primaries(self, allowed: bool) -> None:
         """`drbdadm net-options --allow-two-primaries=`, which the kernel passes to its peer."""
@@ -399,54 +398,39 @@ class Side:
 
     def two_primaries(self, allowed: bool) -> None:
         if self.state:
-            self.state.options = replace(OPTIONS, two_primaries=allowed)
+            self.state.options = replace(self.state.options, two_primaries=allowed)
 
     def fail(self) -> None:
         """The disk below fails: detached; a resync to or from it is over."""
-        assert self.state
-        if self.state.conn in (Conn.SOURCE, Conn.TARGET):
-            self.state.conn = Conn.CONNECTED
-            self._send(lambda peer: peer.no_more_sync())
-        self.settle(self.state.disk_failed())
+        self.settle(self.need().disk_failed())
 
-    def no_more_sync(self) -> None:
-        """The other disk is gone in the middle of a resync."""
-        if self.state and self.state.conn in (Conn.SOURCE, Conn.TARGET):
-            self.state.conn = Conn.CONNECTED
-            self.settle()
+    def attach(self) -> None:
+        """The disk below is back. Its meta-data give its age, and a living peer resyncs it."""
+        state, peer = self.need(), self.linked_to
+        if state.disk is not Disk.DISKLESS:
+            return
+        if peer and (peer.linked_to is not self or peer.need().peer_disk is not Disk.DISKLESS):
+            return  # the peer has not yet learned that the disk failed, or that the connection ended
+        state.attach()
+        if peer:
+            self.mirror.break_tie()
+            mine, its = state.hello(), peer.need().hello()
+            theirs = peer.need().meet_disk(mine)
+            ours = state.meet_disk(its) if peer.need().linked and peer.need().peer_disk else []
+            self.announced = None
+            self.mirror.after_handshake({self: ours, peer: theirs})
 
     def reattach(self) -> None:
-        """The disk below is back [drbd_adm_attach]. Its meta-data give its age, and a living peer resyncs it."""
-        state, peer = self.state, self.linked_to
-        if state is None or state.disk is not Disk.DISKLESS:
-            return
-        if peer and (peer.linked_to is not self or (peer.state and peer.state.peer_disk is not Disk.DISKLESS)):
-            return  # the peer has not yet learned that the disk failed, or that the connection ended
-        alone = peer is None or peer.state is None or not state.linked or peer.state.disk is Disk.DISKLESS
-        if state.role is Role.PRIMARY and alone:
-            if state.exposed != self.meta.current:
-                return  # "can only attach to data with current UUID": the guest wrote over there meanwhile
-            state.disk = Disk.UPTODATE
-        elif alone or peer is None or peer.state is None:
-            state.disk = attached(self.meta, OPTIONS)
-        elif compare(state.hello(), peer.state.hello()) and self._refuses():
-            state.disk = attached(self.meta, OPTIONS)
-            self.settle(state.disconnect())
-            return
-        elif compare(state.hello(), peer.state.hello()):
-            state.conn, state.disk = Conn.TARGET, Disk.INCONSISTENT
-            peer.state.peer_attached()
-            peer.settle()
-            peer.begin_sync()
-        else:
-            state.disk = Disk.UPTODATE
-        self.settle()
+        """As an administrator does after a repair. DRBD may refuse."""
+        if self.state:
+            with suppress(Refused):
+                self.attach()
+            self.settle()
 
-    def _refuses(self) -> bool:
-        """Does the handler refuse this copy to be overwritten, as for every other resync [drbd_start_resync]?"""
-        codes: list[int] = []
-        self.mirror.handler(self, Effect.BEFORE_TARGET, codes.append)
-        return any(codes)
+    def replace_disk(self) -> None:
+        self.content, self.meta = GARBAGE, Meta()
+        if self.state:
+            self.state.meta = self.meta
 
     # Data
 
@@ -463,7 +447,8 @@ class Side:
     def _write(self, state: Resource, done: Callable[[bool], object]) -> None:
         history = self.mirror.history
         number = next(history.numbers)
-        good = state.disk not in (Disk.DISKLESS, Disk.INCONSISTENT)
+        good = state.disk > Disk.INCONSISTENT
+        self.meta.active |= state.has_disk
         where = self if good or not self.linked_to else self.linked_to
         history.parents[number] = where.content
         if good:
@@ -481,7 +466,7 @@ class Side:
                 self.mirror.acknowledge(self, number)
             done(all(results))
         self.unacknowledged[number] = answered
-        if state.disk is Disk.DISKLESS:
+        if not state.has_disk:
             answered(True)
         else:
             self.backing.request(self.life, lambda: answered(True, by_own_disk=True))
@@ -499,10 +484,15 @@ class Side:
                 written(peer)
 
         def written(peer: Side) -> None:
-            if peer.state and peer.state.disk is not Disk.DISKLESS and peer.content != GARBAGE:
+            if peer.state is None or not peer.state.has_disk:
+                if self.state and self.state.disk <= Disk.INCONSISTENT and self.mirror.toss():
+                    self._written(number, good=False)  # the error arrives before the news that freezes the writes
+                return
+            if peer.state.disk > Disk.INCONSISTENT:
                 peer.content = number
-                if peer.state.peer_disk is Disk.DISKLESS:
-                    peer.state.write(0)
+            if peer.state.peer_disk is Disk.DISKLESS:
+                peer.meta.active = True
+                peer.state.write(0)
             peer._send(lambda writer: writer._written(number))
         self._send(arrived)
 
@@ -510,10 +500,10 @@ class Side:
         if self.connection is connection and number in self.unacknowledged:
             self._noticed()
 
-    def _written(self, number: int) -> None:
+    def _written(self, number: int, good: bool = True) -> None:
         done = self.unacknowledged.pop(number, None)
         if done:
-            done(True)
+            done(good)
 
 
 class Mirror:
@@ -528,6 +518,7 @@ class Mirror:
         self.handler: Callable[[Side, str, Callable[[int], object]], None] = lambda side, name, done: None
         self.late: Callable[[], float] = lambda: 0.0  # what the storage network adds to a message's way
         self.acknowledged: Callable[[Side, int, bool], None] = lambda side, number, good: None
+        self.toss: Callable[[], bool] = lambda: False  # where the kernel has two possible outcomes
         self.sides = {node: Side(self, node) for node in NODES}
 
     def fresh(self) -> int:
@@ -562,15 +553,27 @@ class Mirror:
             if side.backing.queue:
                 return
         assert one.state and two.state
+        self.break_tie()
         hellos = one.state.hello(), two.state.hello()
-        effects = one.state.meet(hellos[1]), two.state.meet(hellos[0])
+        effects = {one: one.state.meet(hellos[1]), two: two.state.meet(hellos[0])}
         if one.state.linked and two.state.linked:
             connection = object()
             one.joined(two, connection)
             two.joined(one, connection)
-        for side, effect in zip((one, two), effects, strict=True):
-            side.settle(effect)
-        for side in (one, two):
-            if side.state and side.state.linked and side.linked_to is None:
-                side.settle(side.state.lost())
+        else:
+            for side in (one, two):
+                effects[side] += side.need().lost()
+        self.after_handshake(effects)
+
+    def break_tie(self) -> None:
+        """If both copies are equally new, it counts which node has called the other."""
+        one, two = (side.need() for side in self.sides.values())
+        results = {winner(replace(one.hello(), first=first), two.hello(), OPTIONS.after_sb_0pri) for first in (True, False)}
+        two.first = len(results) > 1 and self.toss()
+        one.first = not two.first
+
+    def after_handshake(self, effects: dict[Side, list[Effect]]) -> None:
+        for side in effects:
             side.begin_sync()
+        for side, own in effects.items():
+            side.settle(own)

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Callable
 from itertools import groupby
 
-from tests.lab.standin.model import Meta
+from tests.lab.standin.terms import Meta
 from tests.scenario.language import Step
 from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.disks import GARBAGE
@@ -225,10 +225,8 @@ def _replace_disk(world: World, node: str, vm: str) -> None:
     side = world.mirrors[vm].sides[node]
     if not side.broken:
         return
-    side.broken, side.content = False, GARBAGE
-    side.meta = Meta()
-    if side.state:
-        side.state.meta = side.meta
+    side.broken = False
+    side.replace_disk()
     side.reattach()
 
 

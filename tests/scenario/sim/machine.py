@@ -15,7 +15,7 @@ from kisscluster.base.finding import finding
 from kisscluster.base.run import Completed
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe.disk_requests import Waiting
-from tests.lab.standin.model import Refused
+from tests.scenario.sim.drbdadm import drbdadm
 from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim import commands, heartbeat
 from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
@@ -349,42 +349,7 @@ class Machine:
         return True
 
     def _drbdadm(self, *words: str) -> Completed:
-        verb, name = words[0], words[-1]
-        side = self.world.mirrors[name].sides[self.name]
-        try:
-            return Completed(0, self._drbd(side, verb, words[1:-1]), "")
-        except Refused as refused:
-            return Completed(refused.code, "", str(refused))
-
-    def _drbd(self, side: Side, verb: str, options: tuple[str, ...]) -> str:
-        if verb == "primary":
-            side.promote("--force" in options)
-        elif verb == "secondary":
-            side.settle(side.need().demote())
-        elif verb == "adjust":
-            side.adjust(self.life)
-        elif verb == "outdate":
-            side.outdate()
-        elif verb == "disconnect":
-            stale = side.need().leaves_a_primary
-            if "--force" not in options and side.need().linked and side.ask("part"):
-                side.settle(side.need().part_gracefully(leaving=True, stale=stale))
-            else:
-                side.settle(side.need().disconnect())
-        elif verb == "connect":
-            side.settle(side.need().connect("--discard-my-data" in options))
-        elif verb == "net-options":
-            side.allow_two_primaries(options[0].endswith("=yes"))
-        elif verb == "get-gi":
-            return side.meta.identifiers()
-        elif verb == "invalidate":
-            side.meta.connected = False  # every resync takes the same time here
-        elif verb == "dstate":
-            drbd = side.drbd()
-            return f"{drbd.disk}/{drbd.peer_disk}" if drbd else "Consistent" if side.meta.up_to_date else "Outdated"
-        else:
-            raise AssertionError(f"drbdadm {verb}")
-        return ""
+        return drbdadm(self.world.mirrors[words[-1]].sides[self.name], self.life, *words[:-1])
 
     # What units run beside the commands
 

@@ -9,7 +9,7 @@ from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import Links, NodeFacts
 from kisscluster.cluster.decide.quorum import FACTS, decide
 from kisscluster.cluster.observe.state_files import LocalNode, node_facts
-from tests.lab.standin.model import Meta
+from tests.lab.standin.terms import Meta
 from tests.scenario.language import VMS, Condition, Scenario, Step
 from tests.scenario.sim import faults, patches
 from tests.scenario.sim.deadlines import EVERY

@@ -68,7 +68,7 @@ CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, an
 MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
            f"reconnect the peer or switch it on, and nothing is lost; or {CONFIRM[1]}")
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
-          "{back}, and nothing is lost; or continue without it, and lose {loss}")
+          "{back}, and nothing is lost; or{caution} continue without it, and lose {loss}")
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "until this is fixed, this node starts no guest, and cannot see whether those of the peer run"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "

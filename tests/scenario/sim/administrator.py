@@ -28,6 +28,15 @@ BACK = 10.0  # seconds for which the guest must write. The others start meanwhil
 LOOK = 0.5
 
 
+def is_cut_off(world: World, vm: str) -> bool:
+    """It writes on a node that neither its users nor the peer can reach."""
+    return any(world.truth.silent[node].holds and world.truth.stranded[node].holds for node in world.judge.running(vm))
+
+
+def is_served(world: World, vm: str) -> bool:
+    return bool(world.judge.running(vm)) and not is_cut_off(world, vm)
+
+
 class Stuck(NamedTuple):
     why: str
     story: str
@@ -67,7 +76,7 @@ class Administrator:
         self._wait()
         if wrong := next(iter(world.judge.found), "") or self._broken_limit(way, began):
             return self._stuck(wrong, is_unsafe=True)
-        if world.judge.running(self.vm):
+        if is_served(world, self.vm):
             return None
         ways = self._possible(advice.offered(output, way.node, self.vm))
         must_name_the_next = way.command.startswith(("kc-fence", "kc-resolve")) and machine.life is life
@@ -129,7 +138,7 @@ class Administrator:
             self._repair(f"rehearsal {way.node} {self.vm} passes")
         if "ANOTHER" in command:
             command = command.replace("ANOTHER", max(machine.guests, key=lambda vm: machine.vms[vm].memory))
-        is_warned = bool(re.search(r"and lose |accept the loss|one is lost", way.text))
+        is_warned = bool(re.search(r"and lose (?!nothing)|accept the loss|one is lost", way.text))
         if "--keep" in command:
             command += " --yes"
             for vm in world.mirrors:
@@ -152,7 +161,7 @@ class Administrator:
             world.run(LOOK)
             world.truth.look()
             world.service.look()
-            runs.note(bool(world.judge.running(self.vm)))
+            runs.note(is_served(world, self.vm))
 
     def _broken_limit(self, way: Way, began: float) -> str:
         machine = self.world.machines[way.node]

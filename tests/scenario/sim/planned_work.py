@@ -38,7 +38,10 @@ class PlannedWork:
         is_away = world.now > BOOT and any(not has_flag(each, "standby") for each in away)
         # The first node of a cold start knows of no announcement
         is_cold = not any(each.on and each.units.target for each in machines)
-        self.has_news = is_down or is_away or is_cold
+        # In maintenance, a node that has booted brings no disk up
+        is_unmirrored = any(has_flag(each, "maintenance") for each in machines) and any(
+            each.on and each.units.target and side.state is None for each in machines for side in each.sides())
+        self.has_news = is_down or is_away or is_cold or is_unmirrored
 
     def fenced(self, machine: Machine) -> None:
         if self.only and self.world.harm.strict:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults, noise
-from tests.scenario.sim.administrator import Administrator, Stuck
+from tests.scenario.sim.administrator import Administrator, Stuck, is_cut_off
 from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
@@ -30,6 +30,7 @@ SOON = 8.0  # seconds after the last repair in which most of what breaks has bro
 AFTERWARDS = 10.0  # seconds after the last fault in which a run is still watched
 CHANGED = 3.0  # seconds in which the quickest person changes a disk that failed
 FENCED = 5  # the pair whose nodes have fence commands, with boards on the nodes' own power
+MANUAL = 4  # the pair whose guest stays on a failed disk
 WORK = 3000.0  # seconds in which all migrations, resyncs and shutdowns have ended
 STAYS = 400.0  # seconds for which the last faults stay at a site
 QUIET = 70.0  # seconds without an event in which a guest has begun to go home, or has been reported
@@ -84,6 +85,8 @@ def small_pair(number: int) -> World:
     """One tiny guest and short timeouts: many races fit into a second of search."""
     fences = dict.fromkeys(NODES, "board") if number == FENCED else None
     settings = {"settle": ("30", "2")[number % 2], "fence_timeout": "10", "hang_timeout": str(HANG_TIMEOUT)}
+    if number == MANUAL:
+        settings["failback"] = "manual"
     return World(settings, ("web1",), {"web1": {"stop_timeout": "1"}}, fences, number)
 
 
@@ -118,6 +121,8 @@ def disturb(world: World, seed: int, lag: float) -> None:
     rng.seed(seed)
     for name, machine in world.machines.items():
         machine.var.chance = random.Random(f"{seed} {name}")
+    for name, mirror in world.mirrors.items():
+        mirror.toss = partial(random.Random(f"{seed} {name}").choice, (False, True))
     pace = world.pace
     world.deadlines.strict = world.harm.strict = lag == 0  # Exception "slow machine"
     if lag > 0:
@@ -197,10 +202,11 @@ class Run:
 
 
 def _out(world: World) -> list[str]:
-    """The guests that should write, and do not."""
+    """The guests that should write and do not, or only on a node that is cut off."""
     if world.judge.found or world.judge.excused:
         return []
-    return [vm for vm in world.mirrors if world.service.wanted[vm].holds and world.now - world.judge.last[vm] > LULL]
+    wanted = [vm for vm in world.mirrors if world.service.wanted[vm].holds]
+    return [vm for vm in wanted if world.now - world.judge.last[vm] > LULL or is_cut_off(world, vm)]
 
 
 def _attended(world: World, repairs: list[str]) -> list[Stuck | None]:

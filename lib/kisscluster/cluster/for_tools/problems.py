@@ -91,21 +91,24 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
 def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
     loss = "all that it wrote since the copies were last in sync"
-    back = "bring the peer back" if node.proven else "switch the peer on"  # a confirmation means that it stays off
+    if node.proven:  # a confirmation means that it stays off
+        ways = {"back": "bring the peer back", "caution": ""}
+    else:  # a peer that is only cut off may run the guest
+        ways = {"back": "reconnect the peer or switch it on", "caution": ", only if you have seen that it is off,"}
     looks_good = vm.me.disk in GOOD_DISK and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
         if not has_started:
             loss = "only what it wrote alone after that gap began: nothing if it died at once"
         reason = describe_gap(node.links)
-        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back)
+        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, **ways)
     if vm.me.disk == "Inconsistent":
         reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
     else:
         reason = "the copies were not known to be in sync when the peer fell silent"
     if may_run_cut_off(node, vm) and not frozen:
         return problem("down:cut_off", vm.name, reason=reason, loss=loss)
-    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, back=back)
+    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, **ways)
 
 
 def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:

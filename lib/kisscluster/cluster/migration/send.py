@@ -246,7 +246,7 @@ class Sender(Migration):
         self.note(Run.MIGRATION, f"failed: {reason}")
         if reason == NEW_VARIABLES and decide(self.node).kind != Share.NONE:
             reason = reason._replace(cause=Cause.PASSING)  # a failback is tried again later
-        if self.should_move() and not self.retry_plain:
+        if self.should_move() and not (self.retry_plain or self.facts.stopped):
             will_recur = self.call.run.has(Run.QUEUES / self.name) or bool(self.cpu_mismatch())
             self.missed(reason, failures_after(reason, failures(self.local, self.name), will_recur))
         self.call.log(f"{STAYS} {self.name}: {reason}")

@@ -248,6 +248,12 @@ class VirtualPair:
                      f"flock /run/kisscluster/lock/{vm} sh -c '{create}drbdadm adjust {vm}'", BOOT)
             self.wait(lambda: "Negotiating" not in self.read(node, "/proc/drbd"), BOOT, "all volumes are attached")
 
+    def install_empty_disks(self, node: str) -> None:
+        """While that node is off."""
+        for vm in VMS:
+            self._set_errors(node, vm, False)
+            self._make_disk(self.directory / node / f"{vm}.raw")
+
     def _set_errors(self, node: str, vm: str, failed: bool) -> None:
         """All volumes of the guest fail. DRBD notices that only for those that are used."""
         if self.is_on(node) and failed != ((node, vm) in self.failed):

@@ -31,6 +31,7 @@ RACES = 0.15  # of the runs at a site: quick faults, as on the pairs with a tiny
 DOUBLE = 0.3  # of the others there: two faults that stay
 NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
 PLANNED = 0.15  # of the other runs: planned work alone
+FAILED_DISK = 0.2  # of the rest: a guest leaves its failed disk
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -79,6 +80,8 @@ class Searcher:
         elif self.rng.random() < PLANNED:
             base = self.rng.choice(list(SITES)) if at_site else FENCED
             found = self.on_servers(episodes.planned_work(self.rng), base)
+        elif self.rng.random() < FAILED_DISK:
+            found = self.from_a_failed_disk(at_site)
         else:
             found = self.at_a_site() if at_site else self.on_a_small_pair()
         self.owed += (spent() - before) * (self.at_sites - at_site)
@@ -90,6 +93,13 @@ class Searcher:
     def amid_noise(self, base: int) -> Found | None:
         draw = self.rng.choice((noise.draw, noise.in_turns))
         return self.on_servers(draw(self.rng), base)
+
+    def from_a_failed_disk(self, at_site: bool) -> Found | None:
+        rng = self.rng
+        if at_site:
+            return self.on_servers(episodes.failed_disk(rng, random_faults.EVERY_MOVE), rng.choice(list(SITES)))
+        steps = episodes.failed_disk(rng, random_faults.MOVES)
+        return self.attempt(steps, rng.getrandbits(32), rng.choice((0.0, 0.0, 0.3, 1.0)), rng.randrange(BASES))
 
     def at_a_site(self) -> Found | None:
         rng = self.rng

@@ -1,6 +1,7 @@
 """kc-resolve for guests with several volumes, on a whole pair; and that pair during its upgrade from 0.8."""
 
 import base64
+import re
 from functools import partial
 from itertools import product
 
@@ -102,6 +103,23 @@ def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(sh
             if stopped:
                 site.type(VMS[vm].home, f"kc-vm-start {vm}")
     site.await_health()
+
+
+def test_guest_stays_on_its_failed_disk_beside_an_old_peer(old):
+    def topics():
+        return [set(re.findall(r"\[(\w+)\]", old.type(node, "kc-status", None))) for node in NODES]
+
+    old.upgrade("node1")
+    old.until("grep -q steady=yes /run/kisscluster/links")
+    before = topics()
+    for vm, facts in VMS.items():
+        old.pair.fail_disk(facts.home, vm, True)
+    old.until("! drbdadm dstate web1 | grep -qv Diskless")
+    for vm, facts in VMS.items():
+        assert "send" not in old.type(facts.home, "kc-failover")
+        assert "its disks are not the same" in old.type(facts.home, f"kc-migrate {vm}", 75)
+        assert virtual.counts(old.pair, vm, facts.home)
+    assert [now - earlier for now, earlier in zip(topics(), before, strict=True)] == [{"disk"}, {"disk"}]
 
 
 def test_choice_beside_an_old_peer_is_right_or_refused(old):

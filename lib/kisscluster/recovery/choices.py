@@ -22,8 +22,6 @@ KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "
 KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure"), Dispute.STALE)
 NEED_PROOF = ("down:peer_may_run", "frozen:peer_may_run")  # a choice may follow once the peer is known to be off
 INCOMPLETE = ("Inconsistent", *FAILED_DISK)
-# Their kc-resolve lets DRBD choose a copy for each volume. 0.1 reports no version
-MIXING_RELEASES = ("", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")
 FORCED = ("Outdated", "Inconsistent")
 
 
@@ -88,9 +86,9 @@ def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_c
     return ""
 
 
-def release_refusal(kind: Dispute, vm: VmFacts, peer_version: str) -> str:
-    """Why the peer cannot discard its copy, if so."""
-    if kind != Dispute.STALE and vm.has_several_volumes and peer_version in MIXING_RELEASES:
+def release_refusal(kind: Dispute, node: NodeFacts, vm: VmFacts) -> str:
+    """Why the peer cannot discard its copy, if so. An older kc-resolve lets DRBD choose for each volume."""
+    if kind != Dispute.STALE and vm.has_several_volumes and node.peer_before_0_9:
         return "the peer's older KISScluster could mix the volumes of both copies: first install the new package there"
     return ""
 

@@ -136,7 +136,7 @@ def why_not(call: Call, local: LocalNode, case: Case, keep_mine: bool, peer_cros
     """Why this choice is impossible, if so. An older peer that calls with --here has already done its half."""
     why = refusal(case.kind, case.node, case.facts, keep_mine, peer_crossed)
     if keep_mine and not why and not call.options.here:
-        why = release_refusal(case.kind, case.facts, local.run.read(Run.VERSION.peer) or "")
+        why = release_refusal(case.kind, case.node, case.facts)
     return local.config.names.put(why)
 
 

@@ -152,6 +152,9 @@ MUTANTS = [
         "cluster.decide.safety_rules.belongs_here": HOME}),
     Mutant("06-give-up-what-the-peer-cannot-take", "a guest is given up in any state of its copies", {
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: node.alive)}),
+    Mutant("06-migrate-to-a-failed-disk", "any connected peer counts as a good copy", {
+        "cluster.decide.safety_rules.peer_has_good_copy": becomes(lambda node, vm: vm.connected),
+        "cluster.decide.migration.protocol.can_receive": becomes(lambda vm: vm.connected)}),
     Mutant("07-even-by-one-report", "this node's own report is enough for even", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (before, me, me, Copy()))}),
     Mutant("08-even-while-one-is-ahead", "even is set while a copy is still ahead", {

@@ -7,7 +7,7 @@ from math import exp, inf, log
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim.planned_work import is_planned
-from tests.scenario.sim.random_faults import EVERY_MOVE, LOOKS, PROGRAMS, STALLS, Draw, InForce, Move
+from tests.scenario.sim.random_faults import AFTER, EVERY_MOVE, LOOKS, PROGRAMS, STALLS, Draw, InForce, Move
 
 Timed = list[tuple[float, str]]  # seconds since the run began, and a line
 
@@ -23,6 +23,8 @@ DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "p
 WEIGHTS = {"unplug": 14, "stop": 8, "hang disk": 5, "kc-standby": 5, "reboot": 5, "kc-vm-stop": 4, "kill": 4, "hang": 3,
            "drop": 3, "kc-migrate": 3, "power off": 2, "panic": 2, "fail disk": 2, "fill run": 2, "delay disk": 2,
            "pings": 3, "rehearsal": 3, "variables": 2}
+REASONS = ("type node1 kc-migrate web1", "type node1 kc-standby on", "reboot node1", "unplug node1 production")
+MIGRATION_CHANGES = 75  # moments at which a state changes, from the disk's failure to the end of a short migration
 RECURRING = ("unplug", "drop", "hang", "switch")
 
 
@@ -93,6 +95,17 @@ def double_fault(rng: random.Random) -> list[Draw]:
     lines = [f"{rng.choice(('power off', 'power off', 'hang', 'reboot'))} {rng.choice(NODES)}"]
     lines.insert(rng.choice((0, 0, 1)), rng.choice(rng.choice(ANY)).fault)
     return in_order(list(zip((0.0, about(rng, APART[:-2])), lines, strict=True)))
+
+
+def failed_disk(rng: random.Random, moves: list[Move]) -> list[Draw]:
+    """web1 leaves its failed disk. A second fault comes in any phase of that migration, and may pass."""
+    steps = [Draw(0.0, 0, 0.0, "fail disk node1 web1")]
+    if rng.random() < 0.3:
+        steps.append(Draw(rng.random(), 0, 0.0, rng.choice(REASONS)))
+    move = rng.choice(rng.choice(by_kind(moves)))
+    steps.append(Draw(0.0, rng.randrange(1, MIGRATION_CHANGES), rng.choice(AFTER), move.fault))
+    lasts = about(rng, LASTS)
+    return [*steps, Draw(lasts, 0, 0.0, move.repair)] if move.repair and lasts < inf else steps
 
 
 def planned_work(rng: random.Random) -> list[Draw]:

@@ -106,6 +106,9 @@ class NoHarm:
         machine = guest.machine
         reasons = self.truth.closed, self.truth.stranded, self.truth.disk_hangs
         may_stay = not any(reason[machine.name].seconds(PASSING) for reason in reasons)
+        may_stay &= not self.truth.failed_disks[machine.name, guest.name].lately
+        if self.truth.failed_disks[machine.peer, guest.name].lasted > KNOWN:
+            self._violated(f"{guest.name} migrates to {machine.peer}, where its disk has failed")
         if machine.peer in self.suspects and may_stay and guest.name not in self.typed:
             self._violated(f"{guest.name} returns to {machine.peer}, whose disk hung, before anybody has checked it")
 
@@ -151,7 +154,7 @@ class NoHarm:
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
             hopeless |= not self.world.machines[machine.peer].can_start(vm)
-            hopeless |= machine.run.full or any(side.broken for side in guest.side.mirror.sides.values())
+            hopeless |= machine.run.full or guest.side.peer.broken
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
         stranded, hangs = truth.stranded[machine.name], truth.disk_hangs[machine.name]

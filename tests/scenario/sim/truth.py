@@ -61,6 +61,7 @@ class Truth:
         self.stranded = histories()  # it has no LAN, and its peer has one
         self.closed = histories()  # it takes no guests, and waiting does not change that
         self.disk_hangs = histories()
+        self.failed_disks = histories()
         self.qemu_hangs = histories()
         self.could_run = histories()  # the guest could boot there, and would have a LAN
         self.would_help = histories()  # likewise, unless a disk there is known to hang
@@ -87,13 +88,15 @@ class Truth:
             helps = ready and not self.is_known_to_hang(node)
             takes = path and lan[machine.peer] and not world.machines[machine.peer].disk_troubled
             for vm, both in disks.items():
-                even = all(one and one.even for one in both)
+                even, mine = all(one and one.even for one in both), world.mirrors[vm].sides[node].drbd()
+                is_good, is_good_there = even or bool(mine and mine.serves_peer), even or bool(mine and mine.uses_peers_copy)
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
-                self.could_run[node, vm].note(serves and even and machine.can_start(vm))
-                self.would_help[node, vm].note(helps and even)
-                self.blocked[node, vm].note(stuck or not takes or not (even or vm in syncing))
+                self.could_run[node, vm].note(serves and is_good and machine.can_start(vm))
+                self.would_help[node, vm].note(helps and is_good)
+                self.blocked[node, vm].note(stuck or not takes or not (is_good_there or vm in syncing))
+                self.failed_disks[node, vm].note(world.mirrors[vm].sides[node].broken)
 
     def is_known_to_hang(self, node: str) -> bool:
         """A guest's writes wait for a slow disk on either node, so that is no reason to keep it away."""

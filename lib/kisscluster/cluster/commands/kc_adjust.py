@@ -16,6 +16,7 @@ from kisscluster.cluster.act.resync_checksums import agree_with_peer
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration.protocol import shields_from_reset
 from kisscluster.cluster.decide.plan import may_reconnect
 from kisscluster.cluster.decide.safety_rules import overtaken
 from kisscluster.cluster.observe import kernel
@@ -54,6 +55,10 @@ def wait_for_peer_report(local: LocalNode, vm: Vm) -> tuple[NodeFacts, VmFacts]:
         clock.sleep(POLL_INTERVAL)
 
 
+def is_behind(node: NodeFacts, vm: VmFacts) -> bool:
+    return vm.deaf and overtaken(node, vm) and not shields_from_reset(vm)
+
+
 def reset_node(call: Call, name: str) -> None:
     call.log(f"{name}: the peer continued without this node: resetting it")
     reset(call.runner, lambda: kernel.is_frozen(name))
@@ -88,7 +93,7 @@ def work(call: Call) -> int:
         # ask the kernel: the heartbeat's state may be from before DRBD found a split brain
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
-        behind = facts.deaf and overtaken(node, facts)
+        behind = is_behind(node, facts)
         if behind and facts.peer_primary:
             # no handler waits for a failed disk
             reset_node(call, vm.name)
@@ -107,9 +112,8 @@ def work(call: Call) -> int:
         # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)
-            still_behind = facts.deaf and overtaken(node, facts)
             could_connect = node.links.storage_ip and not node.conflict
-            if still_behind and could_connect:
+            if is_behind(node, facts) and could_connect:
                 reset_node(call, vm.name)
         call.answer(vm=vm.name, adjusted=ended.status == 0)
         return Exit.UNAVAILABLE if ended.status else Exit.OK

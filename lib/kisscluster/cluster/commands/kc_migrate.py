@@ -34,8 +34,6 @@ from kisscluster.cluster.migration.send import Sender
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
-WITHOUT_DESTINATION = (None, "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")  # the versions that lack --to
-
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     vm_argument(parser)
@@ -90,7 +88,7 @@ def await_other_migration(migration: Migration) -> None:
 def words_for_sender(migration: Migration) -> list[str]:
     """Even without --to, the peer can only send the guest here."""
     words = migration.call.words_for_peer()
-    if migration.local.run.read(Run.VERSION.peer) not in WITHOUT_DESTINATION:
+    if not migration.node.peer_before_0_9:
         return words
     return [word for before, word in pairwise(["", *words]) if "--to" not in (before, word.partition("=")[0])]
 
@@ -111,7 +109,8 @@ def request_and_follow(migration: Migration) -> int:
         call.warn(f"{migration.name}: the migration ends its snapshot")
     call.note_typed()
     request_migration(call, migration.local, migration.name)
-    if (migration.facts.at_home or migration.node.peer.failing) and decide(migration.node).kind == Share.HOME:
+    is_by_choice = migration.facts.me.same and decide(migration.node).kind == Share.HOME
+    if is_by_choice and (migration.facts.at_home or migration.node.peer.failing):
         migration.note(Run.MOVED_AWAY, "")
     if (queued := enqueue(call.runner, "start", [unit("migrate", migration.name)])).status:
         call.error(f"{migration.name}: systemctl: {queued.message}")  # the request stands, and the tick tries again

@@ -99,6 +99,16 @@ class Drbd(NamedTuple):
         return self.connection == "Connected" and self.disk == self.peer_disk == "UpToDate"
 
     @property
+    def uses_peers_copy(self) -> bool:
+        """All volumes have failed here or were detached, and the connected peer has them all."""
+        return self.connected and self.is_detached and self.peer_disk == "UpToDate"
+
+    @property
+    def serves_peer(self) -> bool:
+        """The connected peer's disk has failed, and this copy is whole."""
+        return self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
+
+    @property
     def waiting(self) -> bool:
         """Primary, disconnected, and frozen until the fence handler answers."""
         return self.primary and not self.connected and self.frozen
@@ -114,9 +124,8 @@ class Drbd(NamedTuple):
     @property
     def only_copy(self) -> bool:
         """The guest's writes reach only this disk: the peer is disconnected, or its disk has failed."""
-        peer_disk_failed = self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
         in_use = "Primary" in (self.role, self.peer_role)
-        return self.running_alone or (peer_disk_failed and in_use)
+        return self.running_alone or (self.serves_peer and in_use)
 
 
 class _Combined(Drbd):

@@ -116,6 +116,8 @@ class NodeFacts(NamedTuple):
     missing: bool = False  # kisscluster.conf marks the peer as not installed yet, and it has never been heard
     lost_alone: bool = False  # our LAN is `lost`, not yet `gone`, and the peer confirms that the switch works
     on_battery: bool = False  # this node
+    live_failback: bool = False  # `failback` is `migrate`, whether or not a failback is due
+    peer_before_0_9: bool = False
 
     @property
     def alive(self) -> bool:

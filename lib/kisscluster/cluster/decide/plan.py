@@ -7,7 +7,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import LEFT, SENDING, in_progress, offered, should_move
+from kisscluster.cluster.decide.migration.protocol import LEFT, SENDING, in_progress, leaves_failed_disk, offered, should_move
 from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (
@@ -23,6 +23,7 @@ from kisscluster.cluster.decide.safety_rules import (
 
 FAILBACK = "its home node is healthy again"
 FAILING = "this node keeps failing"
+NO_DISK = "its disk has failed on this node"
 
 
 class Verb(StrEnum):
@@ -192,7 +193,7 @@ def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> Verb | None
         return None
     if decision.kind == Share.NONE:
         return Verb.LEAVE
-    if not vm.peer.same or vm.me.tried == decision.kind:
+    if not (vm.peer.same or leaves_failed_disk(node, vm)) or vm.me.tried == decision.kind:
         return None
     if node.failback == "restart":
         return Verb.STOP
@@ -210,5 +211,6 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if must_end(node, vm):
         return [Action(Verb.STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
-    why = decision.reason if decision.kind == Share.NONE else FAILING if vm.at_home else FAILBACK
+    own_reason = NO_DISK if not vm.me.same else FAILING if vm.at_home else FAILBACK
+    why = decision.reason if decision.kind == Share.NONE else own_reason
     return [Action(how, vm.name, why, mark=Run.RESTART if how == Verb.STOP else None)] if how else []

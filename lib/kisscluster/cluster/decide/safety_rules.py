@@ -7,7 +7,7 @@ from kisscluster.cluster.decide.quorum import Share, decide
 
 
 def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
-    """The cluster stops or moves a running guest only while both copies are good and the peer can run it.
+    """The cluster stops or moves a running guest only while the peer has a good copy and can run it.
 
     A guest whose disk hangs could neither shut down nor finish a migration. A LAN that is only `lost` may return in
     a moment, so it costs no guest its snapshot.
@@ -18,7 +18,22 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     if lan_may_return and vm.me.snapshot:
         return False
     peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
-    return vm.me.same and peer_can_run_it and not stays_for_network(node, vm)
+    return peer_has_good_copy(node, vm) and peer_can_run_it and not stays_for_network(node, vm)
+
+
+def peer_has_only_copy(node: NodeFacts, vm: VmFacts) -> bool:
+    """The guest's disk has failed here, and it can migrate to the peer's copy. An older peer would not take it."""
+    return vm.me.drbd is not None and vm.me.drbd.uses_peers_copy and not (vm.me.ahead or node.peer_before_0_9)
+
+
+def peer_has_good_copy(node: NodeFacts, vm: VmFacts) -> bool:
+    return vm.me.same or peer_has_only_copy(node, vm)
+
+
+def is_held_by_failed_disk(node: NodeFacts, vm: VmFacts) -> bool:
+    """The guest cannot migrate until a person has repaired a disk."""
+    drbd = vm.me.drbd
+    return drbd is not None and (drbd.peer_disk in FAILED_DISK or (drbd.disk in FAILED_DISK and node.peer_before_0_9))
 
 
 def stays_for_network(node: NodeFacts, vm: VmFacts) -> bool:

@@ -2,10 +2,10 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.failing import suspends_standby
 from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.cluster.decide.safety_rules import is_held_by_failed_disk
 
 
 class StandbyFlags(NamedTuple):
@@ -29,6 +29,4 @@ def lasting_obstacle(node: NodeFacts, vm: VmFacts, flags: StandbyFlags) -> str:
         return "the peer is in standby too"
     if vm.split_brain and not vm.connected:
         return "both copies of its disks were written to"
-    drbd = vm.me.drbd
-    has_failed = drbd is not None and (drbd.disk in FAILED_DISK or drbd.peer_disk in FAILED_DISK)
-    return "one copy of its disks has failed" if has_failed else ""
+    return "one copy of its disks has failed" if is_held_by_failed_disk(node, vm) else ""

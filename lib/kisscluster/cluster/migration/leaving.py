@@ -11,6 +11,7 @@ from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.arguments import load_node, named_vm
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.migration.deadline import OLD_FAULT, how_to_leave, may_pass, patience, rarely_passes
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, refusal
 from kisscluster.cluster.decide.plan import Verb
@@ -105,7 +106,8 @@ class Wait:
             elif now - self.doubted.setdefault(vm.name, now) >= OLD_FAULT:
                 continue
             peer_may_boot = decision.fence and waits_for_proof(node, facts)
-            self.has_begun |= peer_may_boot or (facts.connected and not facts.me.same)
+            is_resyncing = facts.connected and not facts.me.same and facts.me.disk not in FAILED_DISK
+            self.has_begun |= peer_may_boot or is_resyncing
             if why := refusal(node, facts):
                 found.append(f"{vm.name}: {why}")
             elif decision.kind != Share.NONE or is_run_full or (time.hurry and not time.restart):

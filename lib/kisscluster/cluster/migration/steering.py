@@ -16,7 +16,7 @@ from kisscluster.cluster.decide.migration.pace import (
     parameters,
     time_left,
 )
-from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT
+from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, leaves_failed_disk
 from kisscluster.cluster.decide.migration.reasons import NEEDLESS, TOO_BUSY, Reason
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.migration.context import Migration
@@ -51,7 +51,8 @@ class Steering:
         """The standby has ended, or the LAN is steady again, and the guest is still at home."""
         node = self.migration.node
         may_stay = self.migration.facts.at_home and node.links.steady and decide(node).kind == Share.HOME
-        return may_stay and not node.me.failing and self.is_planned()
+        has_reason = node.me.failing or leaves_failed_disk(node, self.migration.facts)
+        return may_stay and not has_reason and self.is_planned()
 
     def refusal(self) -> Reason | None:
         """A failback that would be given up does not even begin."""

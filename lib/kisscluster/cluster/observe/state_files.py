@@ -18,6 +18,7 @@ from kisscluster.cluster.observe import kernel, protocol_v1
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 45, 300  # seconds; kc-notify runs less often, and waits for its hooks
 TICK_PROGRAMS, TICK_OVERDUE = ("kc-quorum", "kc-housekeeping"), 90  # seconds; one run may hang until it is killed
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
+BEFORE_0_9 = (None, "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")  # 0.1 reports no version
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
 
 
@@ -136,6 +137,8 @@ def node_facts(local: LocalNode) -> NodeFacts:
         proven=is_proven(local),
         unreachable=links.silence > 0 and run.read(Run.UNREACHABLE) == str(links.silence),
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
+        live_failback=config.failback == "migrate",
+        peer_before_0_9=run.read(Run.VERSION.peer) in BEFORE_0_9,
         missing=config.missing == config.peer.name and not has_met(local, links),
         lost_alone=links.lan == LOST and run.has(Run.SWITCH.peer),
     )

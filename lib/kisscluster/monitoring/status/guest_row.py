@@ -15,7 +15,7 @@ from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.for_tools.problems import runs_twice
 from kisscluster.cluster.for_tools.snapshot_state import SnapshotState
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at
-from kisscluster.monitoring.status import migrations
+from kisscluster.monitoring.status import failed_disk, migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
 from kisscluster.monitoring.status.way_home import away
 
@@ -66,6 +66,7 @@ class GuestRow(NamedTuple):
     untouched: bool  # the restore or rollback has written nothing yet
     ahead: bool
     away: str
+    without_disk: str  # why it still runs on a failed disk
     differs: str
     older: bool
     snapshot: SnapshotState | None
@@ -157,6 +158,7 @@ def guest_row(
         untouched=vm.untouched,
         ahead=vm.me.ahead,
         away=away(local, node, conf, vm) if is_away and not node.missing else "",
+        without_disk=failed_disk.remark(local, node, vm),
         differs="" if node.missing else differs(local, vm, lacking),
         older=older,
         snapshot=snapshots.read(local.run, local.state, vm.name),

@@ -104,7 +104,7 @@ def _remark(row: GuestRow, seen: Overview, peer: str) -> str:
     differs = progress or (f"not mirrored ({row.differs})" if row.differs else "")
     restart = f"kc-vm-stop {row.name} && kc-vm-start {row.name}"
     older = f"runs with an older definition until {restart}" if row.older else ""
-    return ", ".join(filter(None, (unseen, differs, away, older, snapshot)))
+    return ", ".join(filter(None, (unseen, differs, row.without_disk or away, older, snapshot)))
 
 
 def _snapshot(since: str = "", until: str = "", mib: int = 0, void: str = "") -> str:

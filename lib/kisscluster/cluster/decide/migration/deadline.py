@@ -3,9 +3,9 @@
 from math import inf
 from typing import NamedTuple
 
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Verb
+from kisscluster.cluster.decide.safety_rules import is_held_by_failed_disk
 
 TOLERANCE = 1.25  # a forecast may be too long by this factor
 # A guest without a LAN is restarted only after PATIENCE, because the LAN may return. It migrates if that is at most
@@ -85,10 +85,9 @@ def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
 
     `was_dead`: the peer, ever since the shutdown began. One that seems to die later may be behind a switch that boots.
     """
-    drbd = vm.me.drbd
     is_off = node.dead and (node.proven or was_dead)
     no_peer = node.missing or is_off or node.peer.asked or node.maintenance
-    no_copy = drbd is None or vm.split_brain or drbd.disk in FAILED_DISK or drbd.peer_disk in FAILED_DISK
+    no_copy = vm.me.drbd is None or vm.split_brain or is_held_by_failed_disk(node, vm)
     return not (no_peer or no_copy or vm.down or vm.me.stays or vm.peer.unready)
 
 

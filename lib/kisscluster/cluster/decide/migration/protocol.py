@@ -8,7 +8,13 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
-from kisscluster.cluster.decide.safety_rules import may_give_up, stays_for_network
+from kisscluster.cluster.decide.safety_rules import (
+    may_give_up,
+    must_detach,
+    peer_has_good_copy,
+    peer_has_only_copy,
+    stays_for_network,
+)
 
 SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
@@ -24,7 +30,22 @@ def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     stays = (vm.at_home and not flees) or vm.peer.moved_away or vm.me.snapshot or node.peer.failing
     pair_is_healthy = decision.kind == Share.HOME and not decision.alarm
     failback_is_due = pair_is_healthy and not stays and node.failback not in ("", "manual")
-    return decision.kind == Share.NONE or failback_is_due
+    return decision.kind == Share.NONE or failback_is_due or (pair_is_healthy and leaves_failed_disk(node, vm))
+
+
+def leaves_failed_disk(node: NodeFacts, vm: VmFacts) -> bool:
+    """The guest already depends on the peer. So neither failback_after nor that node's failures hold it back."""
+    return peer_has_only_copy(node, vm) and node.live_failback and not vm.me.snapshot
+
+
+def can_receive(vm: VmFacts) -> bool:
+    """The disks are connected, and this copy has all of the guest's writes."""
+    return vm.me.same or (vm.me.drbd is not None and vm.me.drbd.serves_peer)
+
+
+def shields_from_reset(vm: VmFacts) -> bool:
+    """A receiver with the only good copy is primary and ahead. That does not show that it has overtaken the sender."""
+    return vm.me.outgoing == LEFT or bool(vm.peer.incoming)
 
 
 def refusal(node: NodeFacts, vm: VmFacts) -> str:
@@ -43,6 +64,10 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return "its network is down on the peer: see kc-status"
     if vm.peer.unready:
         return "it could not start on the peer: see kc-status"
+    if must_detach(vm) and node.maintenance:
+        return f"one of its volumes has failed here: first detach the others with kc-outdate {vm.name}"
+    if vm.me.drbd is not None and vm.me.drbd.serves_peer:
+        return "its disk has failed on the peer: see kc-status"
     return "its disks are not the same on both nodes" if node.peer.fit else "the peer cannot run it now"
 
 
@@ -55,7 +80,7 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason 
         return STALE._replace(text=node.stale)
     if not node.alive:
         return PEER_SILENT
-    if not vm.me.same or vm.frozen:
+    if vm.frozen or not (peer_has_good_copy(node, vm) if vm.me.outgoing else can_receive(vm)):
         return DISCONNECTED
     if not arrived:
         if vm.stopped or vm.unfinished:
@@ -93,14 +118,14 @@ def report_may_be_late(node: NodeFacts, vm: VmFacts) -> bool:
     """The sender may have reported `gone` unheard. A guest that has arrived then has its only memory here."""
     if node.stale or node.links.starting:
         return True
-    if vm.me.same:
+    if can_receive(vm):
         return not node.alive
     return vm.peer.outgoing == SENDING and not node.dead
 
 
 def awaits_demotion(vm: VmFacts) -> bool:
     """The guest's memory is only here, and it can continue as soon as the peer's disk is closed."""
-    return vm.peer.outgoing == LEFT and vm.me.same and vm.peer_primary and not vm.down
+    return vm.peer.outgoing == LEFT and can_receive(vm) and vm.peer_primary and not vm.down
 
 
 def may_await_report(node: NodeFacts, vm: VmFacts) -> bool:

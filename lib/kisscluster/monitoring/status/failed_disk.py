@@ -1,0 +1,46 @@
+"""Why a guest still runs on the node whose disk has failed."""
+
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import link_faults
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.migration_queue import without_room
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
+
+
+def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    """Empty for all other guests, and beside a peer that cannot take them."""
+    drbd, me, peer = vm.me.drbd, local.config.me.name, local.config.peer.name
+    if drbd is None or node.peer_before_0_9 or not node.alive:
+        return ""
+    if vm.peer.running and drbd.serves_peer:
+        return f"uses the copy on {me}; kc-status on {peer} shows when it moves"
+    if not (vm.me.running and drbd.connected and (drbd.disk, drbd.peer_disk) == ("Diskless", "UpToDate")):
+        return ""
+    why = _obstacle(local, node, vm)
+    return f"stays on its failed disk: {why}" if why else f"migrates to its copy on {peer} in turn"
+
+
+def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    """First what would also keep a migration by hand from working."""
+    peer = local.config.peer.name
+    by_hand = f"to move it: kc-migrate {vm.name} --to {peer}"
+    obstacles = (
+        (node.maintenance, "maintenance is on"),
+        (not node.peer.fit or vm.peer.unready or (vm.peer.offline and not vm.me.offline), f"{peer} cannot run it now"),
+        (node.conflict, "the configuration files of the nodes differ"),
+        (_lacks_memory(local, vm.name), f"{peer} has no memory for it"),
+        (vm.me.stays, f"it cannot migrate live; to move it: kc-vm-stop {vm.name} && kc-vm-start {vm.name}"),
+        (node.me.unfit, ""),  # it must leave anyway
+        (vm.me.snapshot, f"a migration would end its snapshot; {by_hand}"),
+        (not node.live_failback, f"failback is {local.config.failback}; {by_hand}"),
+        (vm.me.missed, f"its migration was given up: {vm.me.missed}; {by_hand}"),
+        (link_faults(node), f"the pair has another fault; {by_hand}"),
+        (local.run.has(Run.BACKUP / vm.name), "its backup is running"),
+    )
+    return next((text for applies, text in obstacles if applies), "")
+
+
+def _lacks_memory(local: LocalNode, name: str) -> bool:
+    vms = known_vms(local)[0]
+    return name in without_room(local, vms, [facts for _, _, facts in facts_of_all(local, vms)], {name})

@@ -11,7 +11,6 @@ from tests.scenario.language import PAUSE, WORLDS, Mistake, Scenario, load_all
 
 FAILURES_PAGE = Path(__file__).parents[2] / "docs/failures.md"
 SCENARIOS_PAGE = Path(__file__).parents[2] / "build/scenarios.md"
-MAX_ROWS = 8  # per section of failures.md: the simplest scenarios that run in every world
 UNNOTICED = 0.5  # seconds; shorter pauses count as none, because a guest writes only four times a second
 SECTIONS = {  # heading: introduction, if the heading needs one
     "Power": "",
@@ -70,7 +69,7 @@ SUMMARY = {
     "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm if that continues",
     "a guest's QEMU crashes":
         "the guest boots again, unless it has been started 3 times in 10 minutes; then it stays down, with an alarm",
-    "a disk fails": "its guests use the peer's copy over the network",
+    "a disk fails": "its guests use the peer's copy over the network, and migrate there",
     "a disk hangs under a running guest":
         "kc-status reports it after 30 s. [Usually](limits.md) its node resets itself after two minutes, "
         "and the guests boot on the peer",
@@ -112,8 +111,8 @@ def whole(scenarios: list[Scenario]) -> str:
 
 def short(scenarios: list[Scenario]) -> str:
     """The page for administrators."""
-    plain = [one for one in scenarios if one.worlds == list(WORLDS) and one.header.get("listed") != "no"]
-    groups = {group: of_group(group, plain)[:MAX_ROWS] for group in SECTIONS}
+    plain = [one for one in scenarios if "listed" in one.header]
+    groups = {group: of_group(group, plain) for group in SECTIONS}
     lines = (f"| {fault} | {end} |" for fault, end in SUMMARY.items())
     head = SHORT.format(count=len(scenarios), table="\n".join(["| fault | what happens |", "|---|---|", *lines]))
     return page(head, {group: own for group, own in groups.items() if own}, False)

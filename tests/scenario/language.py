@@ -206,6 +206,8 @@ def parse(name: str, text: str) -> Scenario:
         raise Mistake(f"{name}.scenario: daily: {out.header['daily']}: expected yes, container or virtual")
     if out.header.get("daily") in out.left_out:
         raise Mistake(f"{name}.scenario: daily: {out.header['daily']}: the scenario does not run there")
+    if "listed" in out.header and (out.header["listed"] != "yes" or "virtual" in out.left_out):
+        raise Mistake(f"{name}.scenario: listed: expected yes, and only if it runs on the virtual pair")
     if "begins" in out.header and (out.header["begins"] != "alone" or out.worlds != ["simulator"]):
         raise Mistake(f"{name}.scenario: begins: expected alone, and only in the simulator")
     for node, state in out.fences().items():

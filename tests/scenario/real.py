@@ -151,7 +151,11 @@ class Runner:
 
     def _within(self, step: Step) -> None:
         assert step.condition
-        holds = partial(self.view.holds, step.condition)
+        condition, since = step.condition, time.monotonic()
+
+        def holds() -> bool:
+            """A guest that has just frozen or died still has recent dots."""
+            return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
         self._until(holds, self.world.bound(step.seconds), f"line {step.line}: {step}")
 
     def _for(self, step: Step) -> None:
@@ -195,10 +199,13 @@ def run(scenario: Scenario, pair: Pair, world: str) -> str:
 
 
 def marked(world: str) -> list[Any]:
-    """For pytest.mark.parametrize: the scenarios of a world. `make worlds` plays the daily ones."""
+    """For pytest.mark.parametrize: the scenarios of a world. `make worlds` plays the daily ones.
+
+    Those with the same configuration follow each other, because a change takes time.
+    """
     mark = pytest.mark
     return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.daily(world) else mark.by_name)
-            for scenario in load_all(world)]
+            for scenario in sorted(load_all(world), key=lambda scenario: scenario.setup)]
 
 
 # Before the first step
@@ -227,18 +234,19 @@ def prepare(scenario: Scenario, pair: Pair, view: View) -> None:
             pair.run(node, "systemctl restart kc-heartbeat.service")
     if changed:
         with ThreadPoolExecutor(len(NODES)) as pool:  # at once, instead of with the tick
-            list(pool.map(lambda node: pair.run(node, "kc-quorum -q", check=False), NODES))
+            list(pool.map(lambda node: pair.run(node, f"sync {' '.join(changed)}; kc-quorum -q", check=False), NODES))
         _await_config(pair, view)
     view.look_at_both()
 
 
 def _await_config(pair: Pair, view: View) -> None:
-    """Wait until both nodes report the same configuration, and are healthy."""
+    """Wait until both nodes report the same configuration, and are healthy. It may lack one fence command."""
     def same() -> bool:
         command = "cat /run/kisscluster/local/config /run/kisscluster/peer/local/config"
         found = [pair.run(node, command, check=False).stdout.split() for node in NODES]
         looks = view.look_at_both(status=True)
         return (len(set(sum(found, []))) == 1 and all(len(each) == 2 for each in found) and len(looks) == len(NODES)
-                and all(look.code == 0 and look.sees("steady=yes,unbroken=yes") for look in looks))
+                and all(look.sees("steady=yes,unbroken=yes") for look in looks)
+                and all(look.code == 0 or "[fences]" in look.status for look in looks))
 
     pair.wait(same, READY * view.world.slower, "both nodes go by the scenario's configuration")

@@ -8,11 +8,9 @@ from typing import Any
 import pytest
 
 from tests.lab import healthy_pair, virtual
-from tests.lab.pair import NODES, has_all_writes, wait
 from tests.lab.virtual import SEVERAL, VirtualPair
 
 CONFIG = "cat /etc/kisscluster/kisscluster.conf /etc/kisscluster/vm/*"
-PATIENCE = 5.0  # seconds
 
 
 class SharedPair:
@@ -23,25 +21,19 @@ class SharedPair:
         self.config: list[str] = []
         self.spoiled = False
 
-    def take(self, emulated: bool = False, volumes: int = SEVERAL) -> VirtualPair:
-        """Return a healthy pair with its guests at home."""
+    def take(self, emulated: bool = False, volumes: int = SEVERAL, any_config: bool = False) -> VirtualPair:
+        """Return a healthy pair with its guests at home. `any_config`: the test writes its own configuration."""
         if self.pair:
             fits = type(self.pair) is healthy_pair.kind(emulated) and self.pair.volumes == volumes
-            if self.spoiled or not fits or not self._is_healthy(self.pair):
+            if self.spoiled or not fits or not self._recovers(self.pair, any_config):
                 self.close()
         if not self.pair:
             self.pair = healthy_pair.boot(emulated=emulated, volumes=volumes)
             self.config, self.spoiled = self.pair.both(CONFIG), False
         return self.pair
 
-    def _is_healthy(self, pair: VirtualPair) -> bool:
-        if not all(pair.is_on(node) for node in NODES) or pair.both(CONFIG) != self.config:
-            return False
-        try:
-            wait(lambda: virtual.settled(pair), PATIENCE, "it is settled", 0.5)
-        except AssertionError:
-            return False
-        return has_all_writes(pair)  # a test may discard writes on purpose
+    def _recovers(self, pair: VirtualPair, any_config: bool) -> bool:
+        return healthy_pair.recover(pair) and (any_config or pair.both(CONFIG) == self.config)
 
     def close(self) -> None:
         """Leave nothing behind."""

@@ -19,7 +19,7 @@ def test_failure_scenario_passes_on_virtual_machines(shared: SharedPair, scenari
     """
     emulated = any(step.verb in EMULATED for step in scenario.steps)
     try:
-        print(real.run(scenario, shared.take(emulated), "virtual"))
+        print(real.run(scenario, shared.take(emulated, any_config=True), "virtual"))
     except real.Late as late:
         print(f"once more: {late}\n{virtual.story(shared.pair)}")
         shared.close()

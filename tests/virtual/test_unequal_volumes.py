@@ -15,6 +15,7 @@ group: Disks
 happens: the guest continues, or boots
 admin: nothing
 survived: yes
+config: failback=manual
 
 never node1 resets
 never node2 resets
@@ -59,23 +60,29 @@ def play(tmp_path):
 def test_guest_survives_a_second_fault(shared, play, state, fault):
     (begin, end), (harm, repair) = STATES[state], FAULTS[fault]
     where = MEANWHILE["node1" if state == "second copy resyncs" else "node2"].get(fault, "none")
-    play(shared.take(), f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
+    play(shared.take(any_config=True), f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
                         f"within 20 web1 runs on one\nwithin 20 node1 sees storage=up,starting=no\n"
                         f"{end}within 30 healthy\n")
 
 
-def test_pulled_cable_after_a_repair_resets_no_node(shared, play):
-    """storage-cable-just-after-a-disk-was-mended, with time for the peer to remove its marker."""
-    play(shared.take(), FAIL + """for 3.2 web1 runs on node1
-mend disk node1 web1
-within 2 not web1 is ahead on node2
-unplug node1 storage
-within 5 web1 is frozen on node1
-within 3 web1 runs on node1
-wait 1.1
-plug node1 storage
-within 20 healthy
+def test_rebooted_peer_gets_the_frozen_write_to_a_later_volume(shared, play):
+    """Its DRBD connects before it can yield. The scenario's end compares all volumes."""
+    write = "echo new | dd of=/dev/drbd/by-res/web1/2 bs=4k seek=9 conv=sync oflag=direct"
+    pair = shared.take(any_config=True)
+    play(pair, f"""type node2 rm /etc/systemd/system/*.wants/kisscluster.target && sync
+ping address off
+type node1 setsid -f sh -c 'while ping -c1 -W0.2 10.0.0.2; do :; done; {write}' > /dev/null 2>&1
+power off node2
+within 3 web1 is frozen on node1
+power on node2
+type node2 until drbdadm adjust web1; do sleep 1; done
+within 10 web1 runs on node1
+ping address on
+type node2 systemctl enable --now kisscluster.target
+within 30 healthy
+type node1 journalctl -k | grep 'drbd210: No resync, but'
 """)
+    assert pair.data("node2", "web1", 2)[9 << 12:].startswith(b"new")
 
 
 def test_failover_completes_a_promotion_that_is_killed_after_the_first_volume(shared, play):

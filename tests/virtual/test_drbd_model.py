@@ -40,6 +40,7 @@ def differences(traces):
 @pytest.mark.long
 def test_model_agrees_on_the_sample(sample):
     assert ["; ".join(trace.steps) for trace in sample] == [*ONE_VOLUME, *TWO_VOLUMES]
+    assert sample[0].seen[3][0].startswith("SyncTarget"), "the next step must interrupt a resync"
     assert not (found := differences(sample)), found
 
 

@@ -60,9 +60,10 @@ def play(tmp_path):
 def test_guest_survives_a_second_fault(shared, play, state, fault):
     (begin, end), (harm, repair) = STATES[state], FAULTS[fault]
     where = MEANWHILE["node1" if state == "second copy resyncs" else "node2"].get(fault, "none")
-    play(shared.take(any_config=True), f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
-                        f"within 20 web1 runs on one\nwithin 20 node1 sees storage=up,starting=no\n"
-                        f"{end}within 30 healthy\n")
+    play(shared.take(any_config=True),
+         f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
+         f"within 20 web1 runs on one\nwithin 20 node1 sees storage=up,starting=no\n"
+         f"{end}within 30 healthy\n")
 
 
 def test_rebooted_peer_gets_the_frozen_write_to_a_later_volume(shared, play):

@@ -195,10 +195,16 @@ def test_skipped_volume_of_a_partly_failed_copy_is_resynced_and_not_detached(nod
     assert changes(node) == ["disconnect web1", "invalidate-remote web1/1"]
 
 
-def test_housekeeping_leaves_the_differences_of_a_comparison_to_a_person(node):
-    node.volume_states("web1", PRIMARY, PRIMARY, oos=4)
+@pytest.mark.parametrize(("first", "result", "calls"), [
+    (PRIMARY, "the same", ["disconnect web1", "connect web1"]),
+    (PRIMARY, "1 block of 4 KiB differs", []),
+    (FAILED, "1 block of 4 KiB differs", []),
+])
+def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node, first, result, calls):
+    node.volume_states("web1", first, PRIMARY, oos=4)
+    put(node.lib / "past/compare/web1", f"1700000000 {result}")
     node.call("kc-housekeeping")
-    assert not changes(node)
+    assert changes(node) == calls
 
 
 def test_housekeeping_wakes_the_requests_of_a_guest_without_a_disk(node):

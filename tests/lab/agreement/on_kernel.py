@@ -58,7 +58,8 @@ class KernelNode(Node):
         volumes = "".join(f"volume {volume} {{ device minor {minor}; disk /dev/dm-{minor}; meta-disk internal; }}\n"
                           for volume, minor in enumerate(self.minors))
         options = OPTIONS.replace("disk {", f"disk {{ c-plan-ahead 0; resync-rate {STALLED}; al-extents 67;")
-        return (f"resource {self.name} {{ protocol C; {options} {volumes} on here {{ address 127.0.0.1:700{self.number}; }}"
+        return (f"resource {self.name} {{ protocol C; {options} {volumes}"
+                f" on here {{ address 127.0.0.1:700{self.number}; }}"
                 f" on there {{ address 127.0.0.1:700{1 - self.number}; }} }}\n")
 
     def do(self, *argv: str) -> Completed:
@@ -69,7 +70,8 @@ class KernelNode(Node):
         if not devices.keys() >= set(self.minors):
             return None
         volumes = [devices[minor] for minor in self.minors]
-        return Drbd.worst([one._replace(connection="WFConnection") if one.connection in SEEKING else one for one in volumes])
+        return Drbd.worst([one._replace(connection="WFConnection") if one.connection in SEEKING else one
+                           for one in volumes])
 
     def data(self) -> str:
         """The superblock has the fields of get-gi, without the time for two programs."""
@@ -160,9 +162,9 @@ class KernelNode(Node):
             self.do("drbdadm", "create-md", "--force", self.name).checked("create-md")
 
     def finish_reconnect(self, state: Drbd) -> bool:
-        """As cluster/act/reconnected.py does."""
+        """The calls of cluster/act/reconnected.py."""
         if volumes := kernel.marked_volumes(self.name):
-            drbd.resync_marked(self, self.name, volumes, state.primary)
+            drbd.resync_marked(self, self.name, volumes)
         elif state.writable and state.connected and state.is_detached:
             drbd.wake_requests(self, self.name)
         else:

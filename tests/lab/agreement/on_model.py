@@ -158,7 +158,7 @@ class Difference(NamedTuple):
 def _is_alike(seen: str, model: str, several: bool) -> bool:
     """With several volumes, the kernel calls more handlers, and may remember the peer's disk for only one."""
     if several:
-        seen = " ".join(word for word in seen.split() if word not in HANDLERS - set(model.split()))
+        seen = " ".join(word for word in seen.split() if word not in HANDLERS - {"split-brain", *model.split()})
         model = re.sub(r"(/Unknown \w+)/\w+", r"\1/*", model)
     return fnmatchcase(seen, model)
 

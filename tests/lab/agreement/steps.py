@@ -253,6 +253,7 @@ def _weights(node: Node) -> dict[str, float]:
                           "answer": 8 * node.is_asked()}
     is_stale = state.disk in ("Outdated", "Inconsistent")
     is_refused = state.peer_role == "Primary" or not {state.disk, state.peer_disk} & set(GOOD_DISK)
-    return weights | {"primary": 0.5 * (node.volumes == 1) if is_refused else 4, "down": 0.2, "two": 0.2 * state.connected,
+    return weights | {"primary": 0.5 * (node.volumes == 1) if is_refused else 4,
+                      "down": 0.2, "two": 0.2 * state.connected,
                       "migrate": state.peer_role == "Primary", "outdate": 1.5 * (not node.ahead) if is_alone else 0.2,
                       "force": 1.5 * (is_stale and state.peer_disk != "UpToDate"), "discard": 2 * stands_alone}

@@ -46,9 +46,9 @@ def winner(mine: Hello, peer: Hello, after_sb_0pri: str) -> int:
         return found
     if (mine.disk is Disk.INCONSISTENT) != (peer.disk is Disk.INCONSISTENT):
         return (1 if peer.disk is Disk.INCONSISTENT else -1) * (FULL if found in (-SPLIT, FULL, -FULL) else 1)
-    if found == SPLIT and mine.role is peer.role is Role.SECONDARY and after_sb_0pri == "discard-zero-changes":
-        if not (mine.changes and peer.changes):
-            return bool(mine.changes) - bool(peer.changes) or (1 if mine.first else -1)
+    may_choose = mine.role is peer.role is Role.SECONDARY and after_sb_0pri == "discard-zero-changes"
+    if found == SPLIT and may_choose and not (mine.changes and peer.changes):
+        return bool(mine.changes) - bool(peer.changes) or (1 if mine.first else -1)
     if abs(found) == SPLIT and mine.discard != peer.discard:
         return -1 if mine.discard else 1
     return found

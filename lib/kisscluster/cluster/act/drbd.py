@@ -66,12 +66,13 @@ def wake_requests(runner: Runner, name: str) -> None:
     detach(runner, name)
 
 
-def resync_marked(runner: Runner, name: str, volumes: list[str], is_primary: bool) -> Completed:
-    """A primary with a whole copy can reconnect, which copies only the marked blocks. Otherwise all are copied."""
-    if is_primary and not (ended := disconnect_from_primary(runner, name)).status:
-        connect(runner, name)  # if this fails, the next tick connects
-        return ended
-    return _do(runner, "invalidate-remote", *volumes)
+def resync_marked(runner: Runner, name: str, volumes: list[str]) -> Completed:
+    """A primary with a whole copy can reconnect, which copies only the marked blocks. Any other must copy all."""
+    ended = disconnect_from_primary(runner, name)
+    if ended.status == NO_GOOD_COPY:
+        return _do(runner, "invalidate-remote", *volumes)
+    connect(runner, name)  # if this fails, the next tick connects
+    return ended
 
 
 def mark_inconsistent(runner: Runner, volume: str) -> Completed:

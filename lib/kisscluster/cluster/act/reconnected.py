@@ -1,29 +1,51 @@
 """What DRBD leaves undone when a frozen disk with several volumes reconnects (docs/dev/drbd.md, "Several volumes")."""
 
+from contextlib import nullcontext
+
 from kisscluster.base.cli import Call
-from kisscluster.base.state_names import Run
+from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Lock, Past, Run, Var
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
 RECENT = 120.0  # seconds since a change of DRBD's state; several ticks
 
 
-def resync_skipped(call: Call, name: str) -> bool:
+def _may_differ_by_comparison(local: LocalNode, name: str) -> bool:
+    """A comparison also marks blocks, but does not show which copy is right."""
+    result = (local.state.read(Var.PAST.folder(Past.COMPARE) / name) or "").partition(" ")[2]
+    return result[:1].isdecimal() or name in (local.run.read(Run.COMPARING), local.run.read(Run.COMPARING.peer))
+
+
+def resync_skipped(call: Call, local: LocalNode, name: str) -> bool:
     """Resync the volumes that count as up to date, although the peer lacks writes. True if there are any."""
-    disk, volumes = kernel.read().get(name), kernel.marked_volumes(name)
-    if not (disk and disk.has_several_volumes and volumes):
+    volumes = kernel.marked_volumes(name)
+    if not volumes or _may_differ_by_comparison(local, name):
         return False
     call.syslog(f"{name}: the peer lacks blocks of {', '.join(volumes)}: resyncing them")
-    drbd.resync_marked(call.runner, name, volumes, disk.primary).checked(f"{name}: drbdadm")
+    drbd.resync_marked(call.runner, name, volumes).checked(f"{name}: drbdadm")
     return True
 
 
-def tend_incomplete_copies(call: Call, local: LocalNode) -> None:
-    """No fence handler waits for these to reconnect."""
+def _may_have_waiting_requests(disk: Drbd | None) -> bool:
+    return disk is not None and disk.writable and all(volume.disk == "Diskless" for volume in disk.volumes)
+
+
+def finish_reconnects(call: Call, local: LocalNode) -> None:
+    """No fence handler waits for an incomplete copy, and that of a whole one may have ended too early."""
     for name, disk in kernel.read().items():
-        if not (disk.has_several_volumes and disk.writable and disk.connected) or disk.disk == "UpToDate":
-            continue
-        resync_skipped(call, name)
-        if disk.is_detached and (local.run.age(Run.DRBD / name) or 0.0) < RECENT:
+        is_recent = disk.has_several_volumes and (local.run.age(Run.DRBD / name) or 0.0) < RECENT
+        if is_recent and (_may_have_waiting_requests(disk) or kernel.marked_volumes(name)):
+            try:
+                _finish(call, local, name)
+            except Failure as failure:  # the next tick tries again
+                call.refuse(str(failure))
+
+
+def _finish(call: Call, local: LocalNode, name: str) -> None:
+    """The lock keeps kc-adjust from attaching a repaired disk meanwhile. A sender holds it, and waits for QEMU."""
+    with nullcontext() if local.run.has(Run.OUTGOING / name) else call.locked(Lock.GUEST.of(name), 0):
+        if not resync_skipped(call, local, name) and _may_have_waiting_requests(kernel.read().get(name)):
             drbd.wake_requests(call.runner, name)

@@ -14,6 +14,7 @@ from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.arguments import checked_vm_name, load_node, vm_or_unknown
 from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
+from kisscluster.cluster.decide.safety_rules import is_incomplete
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
@@ -52,7 +53,7 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
     if code == Step.OVER and before.has_several_volumes:
         from kisscluster.cluster.act.reconnected import resync_skipped  # frozen writes must not wait for its import
 
-        resync_skipped(call, vm.name)
+        resync_skipped(call, local, vm.name)
     if code == Step.WAIT:
         claim(call, local, vm)
     return code
@@ -93,7 +94,7 @@ def work(call: Call) -> int:
     except Failure as failure:
         call.syslog(f"{name}: {failure}")
         raise
-    if code == DrbdAnswer.REFUSED and fence_peer.is_incomplete(facts):
+    if code == DrbdAnswer.REFUSED and is_incomplete(facts):
         call.refuse(f"{name}: {REASONS[code]}: a volume on this node has failed, or is incomplete")
     elif code == DrbdAnswer.REFUSED:
         is_asked = promoting or (call.dry and facts.frozen)  # a real run waits for as long as the writes are frozen

@@ -9,7 +9,7 @@ from kisscluster.cluster.act.reconnected import resync_skipped
 from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import must_detach, outdate_refusal
 from kisscluster.cluster.observe import disk_requests
-from kisscluster.cluster.observe.state_files import facts_of
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 SAMPLE_TIME = 0.5  # seconds in which a working disk completes a request
 
@@ -20,8 +20,8 @@ def open_requests(name: str) -> set[tuple[int, str]]:
     return {(minor, waiting.progress) for minor, waiting in found if disk_requests.guests().get(minor) == name}
 
 
-def detach(call: Call, name: str) -> None:
-    if resync_skipped(call, name):
+def detach(call: Call, local: LocalNode, name: str) -> None:
+    if resync_skipped(call, local, name):
         raise Failure(Exit.AGAIN, f"{name}: the peer still needs blocks from this node")
     if before := open_requests(name):  # a busy guest always has some
         clock.sleep(SAMPLE_TIME)
@@ -37,7 +37,7 @@ def work(call: Call) -> int:
     with call.locked(Lock.GUEST.of(vm.name)):
         node, facts = facts_of(local, vm)
         if must_detach(facts):
-            detach(call, vm.name)
+            detach(call, local, vm.name)
             call.answer(vm=vm.name, outdated=True)
             return Exit.OK
         if facts.me.disk == "Outdated" and not facts.connected:

@@ -2,9 +2,8 @@
 
 from enum import Enum, IntEnum, auto
 
-from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.safety_rules import may_go_alone, overtaken, peer_yielded
+from kisscluster.cluster.decide.safety_rules import is_incomplete, may_go_alone, overtaken, peer_yielded
 
 
 class DrbdAnswer(IntEnum):
@@ -27,11 +26,6 @@ class Step(Enum):
 def is_promoting(vm: VmFacts) -> bool:
     """True if DRBD asks for a promotion, and not for a frozen primary. It may ask again for each volume."""
     return not vm.primary or (vm.partly_primary and not vm.frozen)
-
-
-def is_incomplete(vm: VmFacts) -> bool:
-    """The guest needs all volumes, so only the peer can help. A permission for a failed disk would crash the kernel."""
-    return vm.frozen and vm.me.disk not in GOOD_DISK
 
 
 def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> DrbdAnswer | Step:

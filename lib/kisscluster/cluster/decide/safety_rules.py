@@ -1,7 +1,7 @@
 """When a node may give a guest up or continue alone, and where a guest belongs. See docs/data-safety.md."""
 
 from kisscluster.cluster.decide import sync_marks
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 
@@ -33,7 +33,10 @@ def peer_has_good_copy(node: NodeFacts, vm: VmFacts) -> bool:
 def is_held_by_failed_disk(node: NodeFacts, vm: VmFacts) -> bool:
     """The guest cannot migrate until a person has repaired a disk."""
     drbd = vm.me.drbd
-    return drbd is not None and (drbd.peer_disk in FAILED_DISK or (drbd.disk in FAILED_DISK and node.peer_before_0_9))
+    if drbd is None:
+        return False
+    peer_cannot_help = node.peer_before_0_9 or drbd.peer_disk in ("Inconsistent", "Outdated")
+    return drbd.peer_disk in FAILED_DISK or (drbd.disk in FAILED_DISK and peer_cannot_help)
 
 
 def stays_for_network(node: NodeFacts, vm: VmFacts) -> bool:
@@ -163,6 +166,11 @@ def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     return report_is_current and vm.peer.ahead and not vm.me.ahead
 
 
+def is_incomplete(vm: VmFacts) -> bool:
+    """A frozen guest needs all volumes, so only the peer can help. A permission for a failed one crashes the kernel."""
+    return vm.frozen and vm.me.disk not in GOOD_DISK
+
+
 def may_keep_ahead(node: NodeFacts, vm: VmFacts, fresh: bool) -> bool:
     """The check after `ahead` was written. A `fresh` marker is no reason for itself.
 
@@ -171,7 +179,7 @@ def may_keep_ahead(node: NodeFacts, vm: VmFacts, fresh: bool) -> bool:
     vm = vm._replace(me=vm.me._replace(ahead=not fresh))
     reconnected = vm.me.same and not vm.frozen
     obsolete = fresh and (overtaken(node, vm) or reconnected)
-    return may_go_alone(node, vm) and not vm.me.yields and not obsolete
+    return may_go_alone(node, vm) and not (vm.me.yields or obsolete or is_incomplete(vm))
 
 
 def only_by_failure(vm: VmFacts) -> bool:

@@ -112,9 +112,10 @@ def out_of_sync() -> dict[str, int]:
 
 
 def marked_volumes(name: str) -> list[str]:
-    """Such as web1/1: DRBD knows of blocks that the secondary peer lacks, but calls both copies up to date."""
-    states, marked = parse(text_of(proc_drbd())).items(), _counter("oos")
-    devices = {f"drbd{minor}" for minor, one in states if one.even and one.peer_role == "Secondary" and marked.get(minor)}
+    """Such as web1/1. They are primary only here, and count as in sync, but DRBD knows of blocks that differ."""
+    marked = {minor for minor, kib in _counter("oos").items() if kib}
+    states = [(minor, one) for minor, one in parse(text_of(proc_drbd())).items() if minor in marked]
+    devices = {f"drbd{minor}" for minor, one in states if one.even and one.primary and one.peer_role == "Secondary"}
     volumes = [f"{name}/{number}" for number in State(by_res()).names(name)] if devices else []
     return sorted(volume for volume in volumes if _device(volume) in devices)
 

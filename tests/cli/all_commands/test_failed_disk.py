@@ -22,7 +22,7 @@ def status(node):
 @pytest.mark.parametrize("facts", [{}, {"peer/local/kept/web1": ""}, {"peer/local/secondfails": "yes 1"}])
 def test_guest_leaves_without_waiting_for_a_failback(failed, facts):
     failed.facts(facts)
-    assert "migrates to its copy on node2" in status(failed)
+    assert "uses the copy on node2, and is about to migrate there" in status(failed)
     assert "send:web1" in failed.call("kc-failover").stdout
 
 
@@ -31,11 +31,11 @@ def test_guest_leaves_without_waiting_for_a_failback(failed, facts):
     ({"snapshot/web1": ""}, "a migration would end its snapshot"),
     ({"peer/local/memory": "64 0"}, "node2 has no memory for it"),
     ({"local/maintenance": "yes 1"}, "maintenance is on"),
-    ({"peer/local/standby": "yes 1"}, "node2 cannot run it now"),
+    ({"peer/local/standby": "yes 1"}, "node2 is in standby"),
 ])
 def test_guest_stays_and_is_not_restarted(failed, facts, why):
     failed.facts(facts)
-    assert f"stays on its failed disk: {why}" in status(failed)
+    assert f"stays here: {why}" in status(failed)
     assert ":web1" not in failed.call("kc-failover").stdout
 
 
@@ -72,3 +72,13 @@ def test_frozen_sender_resets_itself_only_if_the_peer_has_taken_the_guest_over(f
     failed.volume_states("web1", FAILED_FROZEN, FAILED_FROZEN)
     failed.facts({"peer/drbd/web1": PRIMARY_ALONE, "local/outgoing/web1": "go", f"peer/local/{peer}/web1": "16010"})
     assert ("resetting it" in failed.call("kc-adjust", "--dry-run", "web1").stderr) == resets
+
+
+def test_standby_warns_of_a_guest_of_the_peer_that_needs_this_copy(node):
+    node.drbd("web2", SERVES)
+    assert "a reboot would freeze it" in node.call("kc-standby", "-n", "on").stderr
+
+
+def test_failed_disk_needs_no_rescue_while_the_peer_reports_a_newer_copy(failed):
+    failed.volume_states("web1", FAILED_FROZEN, FAILED_FROZEN)
+    assert "has failed; replace it" in status(failed)

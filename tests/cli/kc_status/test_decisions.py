@@ -79,5 +79,5 @@ def test_command_leaves_the_starts_to_kc_failover_also_during_maintenance(node: 
 def test_terminal_shows_the_cause_and_each_way_out_on_a_line_of_its_own(node: FakeNode) -> None:
     after_gap(node)
     with node.beating(), on_terminal(node.argv("kc-status"), node.environment() | {"NO_COLOR": "1"}, 200) as terminal:
-        terminal.expect(r"newer data \[down\] \[frozen\]\s+- switch node2 on, and nothing is lost\r\n"
-                        r"  - or continue without it, .*\n    kc-resolve --keep node1")
+        terminal.expect(r"newer data \[down\] \[frozen\]\s+- reconnect node2 or switch it on, and nothing is lost\r\n"
+                        r"  - or, only if you have seen that it is off, continue without it, .*\n    kc-resolve --keep node1")

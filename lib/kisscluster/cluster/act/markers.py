@@ -15,7 +15,7 @@ def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
 
     This permits no write: before a promotion, use `mark_ahead`.
     """
-    call.remove(local.state, Var.SERVING / name)
+    drop_serving(call, local, name)
     fresh = call.write(local.state, Var.AHEAD / name, "")
     if not fresh:
         local.state.make_durable(Var.AHEAD / name)
@@ -24,13 +24,17 @@ def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
 
 def drop_ahead(call: Call, local: LocalNode, name: str) -> None:
     """Remove the marker `ahead`. The caller has made sure that this copy is mirrored, or is to be given up."""
-    call.remove(local.state, Var.SERVING / name)
+    drop_serving(call, local, name)
     call.remove(local.state, Var.AHEAD / name)
 
 
 def set_serving(call: Call, local: LocalNode, name: str) -> None:
     """Record that this copy is ahead only because a volume has failed on the peer, where the guest runs."""
     call.write(local.state, Var.SERVING / name, "")
+
+
+def drop_serving(call: Call, local: LocalNode, name: str) -> None:
+    call.remove(local.state, Var.SERVING / name)
 
 
 def clear_ahead(call: Call, local: LocalNode, name: str) -> None:

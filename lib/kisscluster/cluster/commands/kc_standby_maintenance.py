@@ -13,7 +13,7 @@ from kisscluster.cluster.act.flags import await_peer, is_confirmed, retry_migrat
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, forecast
 from kisscluster.cluster.migration.standby_wait import wait_until_empty
-from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
 
@@ -58,6 +58,9 @@ def work(call: Call, name: FlagName) -> int:
         expected = forecast(local, known_vms(local)[0])
         for sentence in expected.sentences:
             call.log(local.config.names.put(sentence))
+        for guest, disk in kernel.read().items():
+            if disk.serves_peer and not disk.primary and disk.peer_role == "Primary":
+                call.warn(f"{guest} runs on the peer with this node's copy: a reboot would freeze it")
     elif name == Flags.STANDBY:
         forget_failures(call, local)
     call.progress(f"switching {name} {call.options.state}")

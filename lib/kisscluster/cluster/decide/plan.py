@@ -7,7 +7,14 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import LEFT, SENDING, in_progress, leaves_failed_disk, offered, should_move
+from kisscluster.cluster.decide.migration.protocol import (
+    LEFT,
+    SENDING,
+    in_progress,
+    leaves_failed_disk,
+    offered,
+    should_move,
+)
 from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (

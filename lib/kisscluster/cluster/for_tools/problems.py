@@ -196,6 +196,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer)):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
+    other_is_complete |= node.alive and vm.peer.ahead and vm.peer.disk == "UpToDate"
     failed = [
         problem("disk:replace" if other_is_complete else "disk:repair", vm.name, node=name)
         for disk, name in ((drbd.disk, ME), (drbd.peer_disk, PEER))

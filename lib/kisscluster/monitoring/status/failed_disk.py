@@ -2,7 +2,7 @@
 
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import link_faults
+from kisscluster.cluster.decide.quorum import link_faults, unfit
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import without_room
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
@@ -14,11 +14,11 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     if drbd is None or node.peer_before_0_9 or not node.alive:
         return ""
     if vm.peer.running and drbd.serves_peer:
-        return f"uses the copy on {me}; kc-status on {peer} shows when it moves"
+        return f"uses the copy on {me}; kc-status on {peer} shows whether it migrates"
     if not (vm.me.running and drbd.connected and (drbd.disk, drbd.peer_disk) == ("Diskless", "UpToDate")):
         return ""
     why = _obstacle(local, node, vm)
-    return f"stays on its failed disk: {why}" if why else f"migrates to its copy on {peer} in turn"
+    return f"uses the copy on {peer}, and " + (f"stays here: {why}" if why else "is about to migrate there")
 
 
 def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
@@ -27,6 +27,7 @@ def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     by_hand = f"to move it: kc-migrate {vm.name} --to {peer}"
     obstacles = (
         (node.maintenance, "maintenance is on"),
+        (node.peer.asked, f"{peer} {unfit(node.peer)}"),
         (not node.peer.fit or vm.peer.unready or (vm.peer.offline and not vm.me.offline), f"{peer} cannot run it now"),
         (node.conflict, "the configuration files of the nodes differ"),
         (_lacks_memory(local, vm.name), f"{peer} has no memory for it"),

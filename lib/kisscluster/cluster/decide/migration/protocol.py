@@ -5,6 +5,7 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 `gone`, and the peer is not primary.
 """
 
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
@@ -64,11 +65,18 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return "its network is down on the peer: see kc-status"
     if vm.peer.unready:
         return "it could not start on the peer: see kc-status"
+    return _disk_refusal(node, vm) if node.peer.fit else "the peer cannot run it now"
+
+
+def _disk_refusal(node: NodeFacts, vm: VmFacts) -> str:
+    drbd, differ = vm.me.drbd, "its disks are not the same on both nodes"
+    if drbd is not None and drbd.serves_peer:
+        return "its disk has failed on the peer: see kc-status"
+    if vm.me.disk in FAILED_DISK and node.peer_before_0_9:
+        return f"{differ}, and the peer needs version 0.9 to take it from a failed disk"
     if must_detach(vm) and node.maintenance:
         return f"one of its volumes has failed here: first detach the others with kc-outdate {vm.name}"
-    if vm.me.drbd is not None and vm.me.drbd.serves_peer:
-        return "its disk has failed on the peer: see kc-status"
-    return "its disks are not the same on both nodes" if node.peer.fit else "the peer cannot run it now"
+    return differ
 
 
 def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason | None:

@@ -568,7 +568,8 @@ class Mirror:
     def break_tie(self) -> None:
         """If both copies are equally new, it counts which node has called the other."""
         one, two = (side.need() for side in self.sides.values())
-        results = {winner(replace(one.hello(), first=first), two.hello(), OPTIONS.after_sb_0pri) for first in (True, False)}
+        results = {winner(replace(one.hello(), first=first), two.hello(), OPTIONS.after_sb_0pri)
+                   for first in (True, False)}
         two.first = len(results) > 1 and self.toss()
         one.first = not two.first
 

@@ -6,10 +6,8 @@ import shlex
 from collections.abc import Callable
 from itertools import groupby
 
-from tests.lab.standin.terms import Meta
 from tests.scenario.language import Step
 from tests.scenario.sim.commands import PROGRAMS
-from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.networks import Port
 from tests.scenario.sim.old_machine import OldMachine

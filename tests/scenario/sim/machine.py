@@ -15,11 +15,11 @@ from kisscluster.base.finding import finding
 from kisscluster.base.run import Completed
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe.disk_requests import Waiting
-from tests.scenario.sim.drbdadm import drbdadm
 from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim import commands, heartbeat
 from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
 from tests.scenario.sim.disks import Side
+from tests.scenario.sim.drbdadm import drbdadm
 from tests.scenario.sim.guests import Guest
 from tests.scenario.sim.state_in_memory import StateInMemory
 from tests.scenario.sim.state_on_disk import StateOnDisk

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from tests.scenario.sim.deadlines import stopped
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import NARROW, RECENT, Guest
-from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_closed, works
+from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_awake, is_closed, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -247,6 +247,9 @@ class NoHarm:
         waiting += [vm for (vm, node), began in world.judge.began.items()
                     if node == peer.name and what == "fenced" and world.now - began < world.pace.fencing]
         able = works(peer) and has_lan(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance")
+        able &= not waiting or any(map(peer.can_start, waiting))  # Exception "no room"
+        # Exception "stays off": it woke while the command ran, and began a resync
+        able &= not (what == "fenced" and is_awake(machine) and any(map(_receives_resync, peer.sides())))
         moment = world.now
 
         def check() -> None:

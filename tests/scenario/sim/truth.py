@@ -89,7 +89,8 @@ class Truth:
             takes = path and lan[machine.peer] and not world.machines[machine.peer].disk_troubled
             for vm, both in disks.items():
                 even, mine = all(one and one.even for one in both), world.mirrors[vm].sides[node].drbd()
-                is_good, is_good_there = even or bool(mine and mine.serves_peer), even or bool(mine and mine.uses_peers_copy)
+                is_good = even or bool(mine and mine.serves_peer)
+                is_good_there = even or bool(mine and mine.uses_peers_copy)
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds

@@ -79,7 +79,7 @@ def test_resolve_accepts_a_disk_that_drbd_shows_as_outdated_after_confirmation(n
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     shown = node.call("kc-resolve", "web1")
-    assert shown.returncode == 1 and "Switch node2 on, and nothing is lost" in shown.stdout
+    assert shown.returncode == 1 and "or switch it on, and nothing is lost" in shown.stdout
     assert "kc-resolve web1 --keep node1" in shown.stdout and "--keep node2" not in shown.stdout
     assert node.call("kc-resolve", "web1", "--keep", "node2", "--yes").returncode == 107
     assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 0

@@ -80,4 +80,5 @@ def test_terminal_shows_the_cause_and_each_way_out_on_a_line_of_its_own(node: Fa
     after_gap(node)
     with node.beating(), on_terminal(node.argv("kc-status"), node.environment() | {"NO_COLOR": "1"}, 200) as terminal:
         terminal.expect(r"newer data \[down\] \[frozen\]\s+- reconnect node2 or switch it on, and nothing is lost\r\n"
-                        r"  - or, only if you have seen that it is off, continue without it, .*\n    kc-resolve --keep node1")
+                        r"  - or, only if you have seen that it is off, continue without it, .*\n"
+                        r"    kc-resolve --keep node1")

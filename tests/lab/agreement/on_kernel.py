@@ -78,7 +78,7 @@ class KernelNode(Node):
         disks = [f"/dev/ram{minor}" for minor in self.minors]
         numbers = dict.fromkeys(str(read(disk, SECTOR)[0]) for disk in disks)
         shared = any(any(read(disk, SECTOR, SIZE - SUPERBLOCK)[16:24]) for disk in disks)
-        return f"data={'+'.join(numbers)}" + " diverged" * shared
+        return f"data={'+'.join(numbers)}" + (" diverged" if shared else "")
 
     def write(self, number: int) -> None:
         """Less than a block of DRBD's bitmap, so that it cannot end a resync."""

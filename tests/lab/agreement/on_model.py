@@ -72,7 +72,7 @@ class ModelNode(Node):
         return self.side.state and kernel.parse(self.side.state.proc_line(0)).get(0)
 
     def data(self) -> str:
-        return f"data={self.labels[self.side.content]}" + " diverged" * bool(self.side.meta.bitmap)
+        return f"data={self.labels[self.side.content]}" + (" diverged" if self.side.meta.bitmap else "")
 
     def write(self, number: int) -> None:
         def done(good: bool) -> None:

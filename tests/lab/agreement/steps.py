@@ -229,14 +229,14 @@ class Pair(ABC):
         weights = {"cut": 3} if self.has_cable else {"mend": 8}
         for number, node in enumerate(self.nodes):
             weights |= {f"{verb} {number}": weight for verb, weight in _weights(node).items()}
-            weights[f"write {number}"] = 3 * (node in self._writers())
+            weights[f"write {number}"] = 3 if node in self._writers() else 0
         (step,) = rng.choices(list(weights), list(weights.values()))
         verb = step.split()[0]
         if verb in ("primary", "force", "answer"):
             step += f" {rng.choice(ANSWERS)}"
         if verb in ("cut", "crash", "fail") and self._writers() and rng.random() < 0.5:
             step += " writing"
-        return step + " slowly" * (rng.random() < 0.3)
+        return f"{step} slowly" if rng.random() < 0.3 else step
 
 
 def _weights(node: Node) -> dict[str, float]:
@@ -245,15 +245,27 @@ def _weights(node: Node) -> dict[str, float]:
     weights = {"repair": 3, "replace": 1} if node.is_broken else {"fail": 1}
     if state is None:
         return weights | ({"adjust": 8, "crash": 1} if node.is_on else {"boot": 10})
-    is_alone, stands_alone = not state.connected, state.connection == "StandAlone"
-    weights |= {"crash": 1.5, "adjust": 5 if stands_alone else 0.3, "connect": stands_alone, "one": 0.2,
-                "forget": node.has_algorithm, "compare": 0.2 * state.even, "leave": 0.7 * (not stands_alone)}
-    if state.primary:
-        return weights | {"secondary": 2, "again": 1.5 * state.frozen,
-                          "answer": 8 * node.is_asked()}
-    is_stale = state.disk in ("Outdated", "Inconsistent")
+    stands_alone = state.connection == "StandAlone"
     is_refused = state.peer_role == "Primary" or not {state.disk, state.peer_disk} & set(GOOD_DISK)
-    return weights | {"primary": 0.5 * (node.volumes == 1) if is_refused else 4,
-                      "down": 0.2, "two": 0.2 * state.connected,
-                      "migrate": state.peer_role == "Primary", "outdate": 1.5 * (not node.ahead) if is_alone else 0.2,
-                      "force": 1.5 * (is_stale and state.peer_disk != "UpToDate"), "discard": 2 * stands_alone}
+    # The verb, its weight, and whether it is possible
+    always = [
+        ("crash", 1.5, True),
+        ("adjust", 5 if stands_alone else 0.3, True),
+        ("connect", 1, stands_alone),
+        ("leave", 0.7, not stands_alone),
+        ("one", 0.2, True),
+        ("compare", 0.2, state.even),
+        ("forget", 1, node.has_algorithm),
+    ]
+    primary = [("secondary", 2, True), ("again", 1.5, state.frozen), ("answer", 8, node.is_asked())]
+    secondary = [
+        ("primary", 0.5 if is_refused else 4, node.volumes == 1 or not is_refused),
+        ("force", 1.5, state.disk in ("Outdated", "Inconsistent") and state.peer_disk != "UpToDate"),
+        ("two", 0.2, state.connected),
+        ("migrate", 1, state.peer_role == "Primary"),
+        ("outdate", 0.2 if state.connected else 1.5, not node.ahead),
+        ("discard", 2, stands_alone),
+        ("down", 0.2, True),
+    ]
+    rows = always + (primary if state.primary else secondary)
+    return weights | {verb: weight for verb, weight, is_possible in rows if is_possible}

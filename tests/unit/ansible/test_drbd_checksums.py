@@ -23,7 +23,8 @@ def test_checksums_need_ssds_and_a_slow_link(rate: str, flags: str, rotational: 
 
 def test_new_ssd_counts_before_it_has_the_guests_volumes() -> None:
     def output(_, program, *words):
-        return {"drbdadm": "/dev/absent/web1", "vgs": "/dev/sdb", "lsblk": "0" * ("/dev/sdb" in words)}[program]
+        rotational = "0" if "/dev/sdb" in words else ""
+        return {"drbdadm": "/dev/absent/web1", "vgs": "/dev/sdb", "lsblk": rotational}[program]
 
     with mock.patch.object(MODULE, "output", output):
         assert MODULE.has_ssds(mock.Mock(params={"volume_group": "vg0"}))

@@ -91,24 +91,25 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
 def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
     loss = "all that it wrote since the copies were last in sync"
-    if node.proven:  # a confirmation means that it stays off
-        ways = {"back": "bring the peer back", "caution": ""}
-    else:  # a peer that is only cut off may run the guest
-        ways = {"back": "reconnect the peer or switch it on", "caution": ", only if you have seen that it is off,"}
+    # A confirmation means that the peer stays off. Without a proof, it may be cut off and run the guest.
+    back = "bring the peer back" if node.proven else "reconnect the peer or switch it on"
+    caution = "" if node.proven else ", only if you have seen that it is off,"
     looks_good = vm.me.disk in GOOD_DISK and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
         if not has_started:
             loss = "only what it wrote alone after that gap began: nothing if it died at once"
         reason = describe_gap(node.links)
-        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, **ways)
+        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back,
+                       caution=caution)
     if vm.me.disk == "Inconsistent":
         reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
     else:
         reason = "the copies were not known to be in sync when the peer fell silent"
     if may_run_cut_off(node, vm) and not frozen:
         return problem("down:cut_off", vm.name, reason=reason, loss=loss)
-    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, **ways)
+    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, back=back,
+                   caution=caution)
 
 
 def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:
@@ -196,7 +197,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer)):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
-    other_is_complete |= node.alive and vm.peer.ahead and vm.peer.disk == "UpToDate"
+    other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk == "UpToDate"
     failed = [
         problem("disk:replace" if other_is_complete else "disk:repair", vm.name, node=name)
         for disk, name in ((drbd.disk, ME), (drbd.peer_disk, PEER))

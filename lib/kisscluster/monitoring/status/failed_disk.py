@@ -4,7 +4,6 @@ from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import link_faults, unfit
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.migration_queue import without_room
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
 
@@ -43,5 +42,7 @@ def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 
 
 def _lacks_memory(local: LocalNode, name: str) -> bool:
+    from kisscluster.cluster.observe.migration_queue import without_room  # a healthy node never needs it
+
     vms = known_vms(local)[0]
     return name in without_room(local, vms, [facts for _, _, facts in facts_of_all(local, vms)], {name})

@@ -15,9 +15,13 @@ def test_malformed_drbd_state_line_is_rejected(line: str | None) -> None:
 def test_drbd_resource_has_the_worst_state_of_its_volumes() -> None:
     lines = ["Connected Primary/Secondary UpToDate/UpToDate r", "SyncSource Primary/Secondary UpToDate/Inconsistent r"]
     assert str(Drbd.worst([Drbd.parse(line) for line in lines])) == lines[1]
-    lines[1] = "WFConnection Secondary/Unknown Consistent/DUnknown s"
+    lines[1] = "WFConnection Primary/Unknown Consistent/DUnknown s"
     assert str(Drbd.worst([Drbd.parse(line) for line in lines])) == (
         "WFConnection Primary/Secondary Consistent/DUnknown s")
+
+
+def test_demoted_disk_is_not_frozen_although_the_kernel_keeps_the_flag() -> None:
+    assert not Drbd.parse("WFConnection Secondary/Unknown UpToDate/DUnknown s").frozen
 
 
 @pytest.mark.parametrize(("line", "expected"), [

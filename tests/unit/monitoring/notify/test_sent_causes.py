@@ -25,7 +25,8 @@ LOOSE = from_file("restless:flapping", "storage.pair", counts="the cable: 5 time
 CHANGES = [
     (problem("backup:held", "web1", reason="9 backups are held"), overdue(10), True),
     (overdue(10), overdue(11), False),
-    (problem("down:peer_may_run", "web1"), problem("down:unsure", "web1", reason="a gap", loss="all", back="on"), True),
+    (problem("down:peer_may_run", "web1"),
+     problem("down:unsure", "web1", reason="a gap", loss="all", back="on", caution=""), True),
     (problem("disk:replace", "web1", node=ME), problem("disk:repair", "web1", node=PEER), True),
     (from_file("raid:inactive", "md9", arrays="md9"), from_file("raid:degraded", "md0", arrays="md0"), True),
     (from_file("space:low", "/var"), from_file("space:low", "/srv"), True),

@@ -45,7 +45,7 @@ class ModelNode(Node):
         side = self.side
         try:
             match words:
-                case ("role",):
+                case ("role" | "dump",):
                     pass
                 case ("down",):
                     if side.need().linked and (ended := drbdadm(side, self.life, "disconnect")).status:

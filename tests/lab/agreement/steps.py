@@ -204,7 +204,7 @@ class Pair(ABC):
                 drbd.two_primaries(node, node.name, True)
                 return node.promote(answer, force=False)
         calls = {"secondary": drbd.secondary, "leave": drbd.disconnect_from_primary, "connect": drbd.connect,
-                 "down": drbd.down}
+                 "down": drbd.down, "renew": drbd.renew_identifier}
         return calls[verb](node, node.name).status
 
     def _writers(self) -> list[Node]:
@@ -265,6 +265,7 @@ def _weights(node: Node) -> dict[str, float]:
         ("migrate", 1, state.peer_role == "Primary"),
         ("outdate", 0.2 if state.connected else 1.5, not node.ahead),
         ("discard", 2, stands_alone),
+        ("renew", 2, node.ahead and state.disk in GOOD_DISK and state.peer_disk == "DUnknown"),
         ("down", 0.2, True),
     ]
     rows = always + (primary if state.primary else secondary)

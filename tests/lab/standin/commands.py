@@ -181,7 +181,9 @@ async def _create_md(daemon: Daemon, name: str, options: Sequence[str]) -> None:
 
 async def _new_current_uuid(daemon: Daemon, name: str, options: Sequence[str]) -> None:
     device = _up(daemon, name)
-    if _disk(name, options) == device.config.disk:  # the others are good with the first
+    if "--clear-bitmap" not in options:
+        device.settle(device.state.renew())
+    elif _disk(name, options) == device.config.disk:  # the others are good with the first
         device.skip_sync()
 
 

@@ -9,6 +9,7 @@ from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.markers import clear_ahead, mark_ahead
+from kisscluster.cluster.decide.safety_rules import takes_over_served_guest
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -21,6 +22,8 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     if alone and not mark_ahead(call, local, vm):
         call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
         return Exit.AGAIN
+    if alone and not fresh:
+        lock_out_old_instance(call, local, vm)
     ended = promote_alone(call, local, vm) if alone else drbd.primary(call.runner, vm.name)
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
@@ -29,6 +32,14 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
         # a definite refusal: nothing was written, so this copy is not ahead
         clear_ahead(call, local, vm.name)
     return ended.status
+
+
+def lock_out_old_instance(call: Call, local: LocalNode, vm: Vm) -> None:
+    """An error does not keep the guest down: while it runs here, DRBD refuses a second primary anyway."""
+    if takes_over_served_guest(state_files.facts_of(local, vm)[1]) and drbd.has_diverged(call.runner, vm.name):
+        ended = drbd.renew_identifier(call.runner, vm.name)
+        if ended.status:
+            call.warn(f"{vm.name}: drbdadm new-current-uuid: {ended.status}: {ended.message}")
 
 
 def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:

@@ -86,6 +86,15 @@ def connect(runner: Runner, name: str, discard: bool = False) -> Completed:
     return _do(runner, "connect", *options, name)
 
 
+def renew_identifier(runner: Runner, name: str) -> Completed:
+    """Of the first volume, whose next resync is then a full one. The resource must not be connected."""
+    first = volumes(runner, name)[0]
+    disconnect_from_primary(runner, name)
+    ended = _do(runner, "new-current-uuid", first)
+    connect(runner, name)
+    return ended
+
+
 def two_primaries(runner: Runner, name: str, allowed: bool) -> bool:
     """Allow or forbid two primaries; the kernel informs the peer. False while both are primary, or without a peer.
 

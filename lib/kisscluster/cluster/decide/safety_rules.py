@@ -166,6 +166,13 @@ def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     return report_is_current and vm.peer.ahead and not vm.me.ahead
 
 
+def takes_over_served_guest(vm: VmFacts) -> bool:
+    """True if the silent peer ran the guest on this copy. DRBD would let that old instance reconnect and write."""
+    drbd = vm.me.drbd
+    was_never_alone = drbd is not None and drbd.peer_disk == "DUnknown"
+    return vm.me.ahead and was_never_alone and vm.last_report.running and not vm.split_brain
+
+
 def is_incomplete(vm: VmFacts) -> bool:
     """A frozen guest needs all volumes, so only the peer can help. A permission for a failed one crashes the kernel."""
     return vm.frozen and vm.me.disk not in GOOD_DISK

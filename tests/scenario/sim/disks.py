@@ -111,6 +111,8 @@ class Side:
         self.backing.power_off()
         if self.state is None:
             return
+        if (peer := self.linked_to) and peer.state and not peer.state.has_disk and self.state.has_disk and self.outbox:
+            peer.state.exposed = self.meta.current  # a new identifier is sent at once, however slow the network is
         self.state = self.life = None
         self.waiting.clear()
         self.unacknowledged.clear()
@@ -139,16 +141,16 @@ class Side:
         if self.linked_to and announced != self.announced:
             self.announced = announced
             self._send(lambda peer: peer._peer_is(*announced))
-        peer = self.linked_to
-        if peer and peer.linked_to is self and peer.state and not peer.state.has_disk and state.renewed:
-            peer.state.exposed = state.meta.current  # at once: a crash just before this message is left to a person
+        if state.renewed:
+            current = state.meta.current
+            self._send(lambda peer: peer._peer_is(*announced, current))
         state.renewed = False
         self._release_writes()
         self.mirror.changed(self)
 
-    def _peer_is(self, role: Role, disk: Disk) -> None:
+    def _peer_is(self, role: Role, disk: Disk, current: int = 0) -> None:
         if self.state:
-            self.settle(self.state.peer_is(role, disk))
+            self.settle(self.state.peer_is(role, disk, current))
 
     def _carry_out(self, effect: Effect) -> None:
         assert self.state and self.life

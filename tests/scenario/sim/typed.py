@@ -26,6 +26,8 @@ class Typed:
         unheard = self.world.truth.silent[machine.peer].lately and argv[0] == "kc-maintenance"
         self.overlaps = any((unheard or not task.gone) and (self.vm in task.argv or task.program == argv[0])
                             for task in self.world.typed)
+        if self.world.truth.silent[machine.peer].lately:  # this node may not know what was typed there
+            self.overlaps |= any(task.life is self.peer.life and self.vm in task.argv for task in self.world.typed)
         self.task = machine.program(argv, self._exited)
         self.world.typed.append(self.task)
 

@@ -170,7 +170,8 @@ def takes_over_served_guest(vm: VmFacts) -> bool:
     """True if the silent peer ran the guest on this copy. DRBD would let that old instance reconnect and write."""
     drbd = vm.me.drbd
     was_never_alone = drbd is not None and drbd.peer_disk == "DUnknown"
-    return vm.me.ahead and was_never_alone and vm.last_report.running and not vm.split_brain
+    ran_without_disk = vm.last_report.running and vm.last_report.disk not in GOOD_DISK
+    return vm.me.ahead and was_never_alone and ran_without_disk and not vm.split_brain
 
 
 def is_incomplete(vm: VmFacts) -> bool:

@@ -35,9 +35,11 @@ def _may_have_waiting_requests(disk: Drbd | None) -> bool:
 
 def finish_reconnects(call: Call, local: LocalNode) -> None:
     """No fence handler waits for an incomplete copy, and that of a whole one may have ended too early."""
-    for name, disk in kernel.read().items():
-        is_recent = disk.has_several_volumes and (local.run.age(Run.DRBD / name) or 0.0) < RECENT
-        if is_recent and (_may_have_waiting_requests(disk) or kernel.marked_volumes(name)):
+    recent = {name: disk for name, disk in kernel.read().items()
+              if disk.has_several_volumes and (local.run.age(Run.DRBD / name) or 0.0) < RECENT}
+    lacking = kernel.out_of_sync() if recent else {}
+    for name, disk in recent.items():
+        if _may_have_waiting_requests(disk) or (disk.connected and lacking.get(name) and kernel.marked_volumes(name)):
             try:
                 _finish(call, local, name)
             except Failure as failure:  # the next tick tries again

@@ -92,10 +92,10 @@ def is_attached(volume: str) -> bool:
     return any(device == f"drbd{minor}" and state.disk not in FAILED_DISK for minor, state in states)
 
 
-def _counter(what: str) -> dict[int, int]:
+def _counter(what: str, text: str) -> dict[int, int]:
     """A counter of /proc/drbd in KiB, by minor."""
     minor, out = 0, dict[int, int]()
-    for line in text_of(proc_drbd()).splitlines():
+    for line in text.splitlines():
         if device := re.match(r"\s*(\d+): cs:", line):
             minor = int(device[1])
         elif found := re.search(rf" {what}:(\d+)", line):
@@ -105,7 +105,7 @@ def _counter(what: str) -> dict[int, int]:
 
 def out_of_sync() -> dict[str, int]:
     """MiB of each guest's disks that the peer's copy lacks, according to this node."""
-    behind, named = _counter("oos"), minors(by_res()).items()
+    behind, named = _counter("oos", text_of(proc_drbd())), minors(by_res()).items()
     return {
         name: -(-sum(behind[one] for one in numbers) // 1024) for name, numbers in named if set(numbers) <= set(behind)
     }
@@ -113,8 +113,9 @@ def out_of_sync() -> dict[str, int]:
 
 def marked_volumes(name: str) -> list[str]:
     """Such as web1/1. They are primary only here, and count as in sync, but DRBD knows of blocks that differ."""
-    marked = {minor for minor, kib in _counter("oos").items() if kib}
-    states = [(minor, one) for minor, one in parse(text_of(proc_drbd())).items() if minor in marked]
+    text = text_of(proc_drbd())  # once: a resync that ends between two reads would look skipped
+    marked = {minor for minor, kib in _counter("oos", text).items() if kib}
+    states = [(minor, one) for minor, one in parse(text).items() if minor in marked]
     devices = {f"drbd{minor}" for minor, one in states if one.even and one.primary and one.peer_role == "Secondary"}
     volumes = [f"{name}/{number}" for number in State(by_res()).names(name)] if devices else []
     return sorted(volume for volume in volumes if _device(volume) in devices)
@@ -160,7 +161,7 @@ def past_log() -> str:
 
 def written(name: str) -> dict[int, int]:
     """KiB written to this node's copy of each of a guest's volumes since it came up."""
-    disks = _counter("dw")
+    disks = _counter("dw", text_of(proc_drbd()))
     mine = {int(os.path.basename(path)): os.path.basename(os.readlink(path))[4:] for path in volumes(name)}
     return {volume: disks[int(minor)] for volume, minor in mine.items() if minor.isdecimal() and int(minor) in disks}
 

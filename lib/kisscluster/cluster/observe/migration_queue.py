@@ -63,18 +63,26 @@ def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
     return out
 
 
-def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving: set[str]) -> set[str]:
-    """The `leaving` guests for which the peer has no memory, by their order. A peer before 0.4 does not report it."""
+def room_on_peer(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> float:
+    """MiB for further guests. A peer before 0.4 does not report its memory."""
     total = migration_sizes.numbers(local.run.read(Run.MEMORY.peer), 1)[0]
     if not total:
-        return set()
-    here = {vm.name for vm in facts if vm.me.running and not vm.me.outgoing}
+        return float("inf")
     down = {vm.name for vm in facts if vm.down or vm.peer.off or vm.peer.failed}
-    there = {vm.name for vm in facts} - here - down
-    left = memory.for_starts(int(total), local.config.reserve)
-    left -= sum(memory.least(vm.memory) for vm in vms if vm.name in there)
+    there = {vm.name for vm in facts} - _still_here(facts) - down
+    used = sum(memory.least(vm.memory) for vm in vms if vm.name in there)
+    return memory.for_starts(int(total), local.config.reserve) - used
+
+
+def _still_here(facts: list[VmFacts]) -> set[str]:
+    return {vm.name for vm in facts if vm.me.running and not vm.me.outgoing}
+
+
+def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving: set[str]) -> set[str]:
+    """The `leaving` guests for which the peer has no memory, by their order."""
+    left, waiting = room_on_peer(local, vms, facts), leaving & _still_here(facts)
     out = set()
-    for vm in [vm for vm in vms if vm.name in leaving & here]:
+    for vm in [vm for vm in vms if vm.name in waiting]:
         if memory.least(vm.memory) > left:
             out.add(vm.name)
         else:

@@ -22,7 +22,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag, vm_fac
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import during_drill, migrations, power_supply, readiness
+from kisscluster.monitoring.status import during_drill, failed_disk, migrations, power_supply, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.failing_nodes import find_failing
@@ -160,6 +160,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     outdated = find_outdated(local, node, list(seen.defined.values()))
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
     configured = vm_names(local.config)
+    too_large = failed_disk.too_large_for_peer(local, list(seen.defined.values()), disks)
     halted = {item.about: [item] for item in seen.problems if item.topic == "halted"}
     hung = [item for item in seen.problems if item.topic == "hung"]
     for name, conf in seen.defined.items():
@@ -175,9 +176,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
         found += migrations.find_slowed(local, node, facts)
         found = named(local, found + find_overdue(local, node, conf, facts))
-        row = guest_row(
-            local, node, conf, facts, found, lacking=lacking.get(name), halted=name in halted, older=name in outdated
-        )
+        row = guest_row(local, node, conf, facts, found, lacking=lacking.get(name), halted=name in halted,
+                        older=name in outdated, too_large=name in too_large)
         seen.vms.append(row._replace(problems=found + halted.get(name, hung if row.hung else [])))
         if row.snapshot:
             created = clock.format_time(row.snapshot.since)

@@ -137,6 +137,7 @@ def guest_row(
     lacking: int | None,
     halted: bool,
     older: bool,
+    too_large: bool,
 ) -> GuestRow:
     me, peer = local.config.me.name, local.config.peer.name
     place, hung, moving = place_of(node, vm), vm.name in waiting_guests(local, node), migrations.remark(local, node, vm)
@@ -158,7 +159,7 @@ def guest_row(
         untouched=vm.untouched,
         ahead=vm.me.ahead,
         away=away(local, node, conf, vm) if is_away and not node.missing else "",
-        without_disk=failed_disk.remark(local, node, vm),
+        without_disk=failed_disk.remark(local, node, vm, too_large),
         differs="" if node.missing else differs(local, vm, lacking),
         older=older,
         snapshot=snapshots.read(local.run, local.state, vm.name),

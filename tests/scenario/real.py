@@ -247,6 +247,6 @@ def _await_config(pair: Pair, view: View) -> None:
         looks = view.look_at_both(status=True)
         return (len(set(sum(found, []))) == 1 and all(len(each) == 2 for each in found) and len(looks) == len(NODES)
                 and all(look.sees("steady=yes,unbroken=yes") for look in looks)
-                and all(look.code == 0 or "[fences]" in look.status for look in looks))
+                and all(look.code == 0 or look.topics() == {"fences"} for look in looks))
 
     pair.wait(same, READY * view.world.slower, "both nodes go by the scenario's configuration")

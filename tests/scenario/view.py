@@ -90,6 +90,10 @@ class Look:
         if match := re.match(r"  decision  (\w+):", line):
             self.decision = match[1]
 
+    def topics(self) -> set[str]:
+        """Those of the problems that kc-status has printed."""
+        return set(re.findall(r"^! .* \[(\w+)\]$", self.status, re.M))
+
     def sees(self, wanted: str) -> bool:
         """Does the file `links` hold all these facts?"""
         return set(wanted.split(",")) <= set(self.links.split())

@@ -24,6 +24,7 @@ SHUTDOWN, LOST_LAN = 1500.0, 180.0  # the time for migrations
 MEMORY = 600.0  # faults within this time add up
 HELPS = 45.0  # from a fencing or a reset until a guest writes, with a fence_timeout
 ONE_REQUEST = 15.0  # presses of the power button that are closer belong together
+MARKED = 0.5  # from the begin of a shutdown until its marker is written
 ATTEMPTS = 3
 CAUTION = 1.5  # a migration surely fits only if it would also fit when it took so many times as long
 
@@ -208,14 +209,15 @@ class NoHarm:
             self._violated(f"{machine.name} is fenced, though it answers")
         self._must_help(machine, "fenced")
         if machine.is_booting:
-            self._must_beat_its_boot(machine)
+            self._must_beat_its_boot(machine, took)
 
-    def _must_beat_its_boot(self, machine: Machine) -> None:
+    def _must_beat_its_boot(self, machine: Machine, took: float) -> None:
         """No guest is worse off than if that node had finished its boot."""
         world, peer, moment = self.world, self.world.machines[machine.peer], self.world.now
         limit = machine.boot_time + HELPS
         # Exception "stays off"
-        guests = [vm for vm in world.mirrors if peer.units.target_stopping or peer.run.peek(f"even/{vm}") is not None]
+        was_leaving = peer.units.target_stopping and peer.units.leaves_at + MARKED < moment - took
+        guests = [vm for vm in world.mirrors if was_leaving or peer.run.peek(f"even/{vm}") is not None]
 
         def check() -> None:
             down = [vm for vm in guests if world.judge.last[vm] <= moment and world.service.wanted[vm].holds]
@@ -247,7 +249,9 @@ class NoHarm:
         waiting += [vm for (vm, node), began in world.judge.began.items()
                     if node == peer.name and what == "fenced" and world.now - began < world.pace.fencing]
         able = works(peer) and has_lan(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance")
-        able &= not waiting or any(map(peer.can_start, waiting))  # Exception "no room"
+        # Exception "no room"
+        able &= not waiting or any(peer.has_room_for(vm) if what == "reset" else peer.rehearsals.get(vm) != "fails"
+                                   for vm in waiting)
         # Exception "stays off": it woke while the command ran, and began a resync
         able &= not (what == "fenced" and is_awake(machine) and any(map(_receives_resync, peer.sides())))
         moment = world.now

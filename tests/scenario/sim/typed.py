@@ -24,12 +24,14 @@ class Typed:
         self.began = self.world.now
         self.world.harm.command(argv)
         unheard = self.world.truth.silent[machine.peer].lately and argv[0] == "kc-maintenance"
-        self.overlaps = any((unheard or not task.gone) and (self.vm in task.argv or task.program == argv[0])
-                            for task in self.world.typed)
-        if self.world.truth.silent[machine.peer].lately:  # this node may not know what was typed there
-            self.overlaps |= any(task.life is self.peer.life and self.vm in task.argv for task in self.world.typed)
+        earlier = [one for one in self.world.typed if self.vm in one.argv or one.argv[0] == argv[0]]
+        self.overlaps = any(unheard or not one.task.gone for one in earlier)
+        silent = self.world.truth.silent[machine.peer]
+        if silent.lately:  # this node does not know what was typed there since
+            self.overlaps |= any(one.machine is self.peer and self.vm in one.argv
+                                 for one in earlier if one.began > silent.spans[-1][0] - KNOWN)
         self.task = machine.program(argv, self._exited)
-        self.world.typed.append(self.task)
+        self.world.typed.append(self)
 
     def _exited(self, status: int | None) -> None:
         if status == 0 and PROMISES_NOTHING.isdisjoint(self.argv):
@@ -40,7 +42,7 @@ class Typed:
     def _judge(self, untrue: Callable[[], str], passed: float) -> None:
         world = self.world
         # Exception "news"
-        alone = world.typed[-1] is self.task and not self.overlaps
+        alone = world.typed[-1] is self and not self.overlaps
         undisturbed = alone and world.truth.calm_for(KNOWN + passed) and self.machine.on
         if undisturbed and world.harm.strict and not world.judge.excused and (what := untrue()):
             world.violated(f"{' '.join(self.argv)} exits with 0 on {self.machine.name}, but {what}")

@@ -32,6 +32,7 @@ from tests.scenario.sim.races import Record
 from tests.scenario.sim.service import Service
 from tests.scenario.sim.transfer import Hardware, Load
 from tests.scenario.sim.truth import Truth
+from tests.scenario.sim.typed import Typed
 from tests.scenario.timeline import Event
 
 HOMES = {"web1": "node1", "web2": "node2", "web3": "node1"}
@@ -89,7 +90,7 @@ class World:
         self.harm: NoHarm = NoHarm(self)
         self.service: Service = Service(self)
         self.planned: PlannedWork = PlannedWork(self)
-        self.typed: list[Task] = []  # the commands of a person
+        self.typed: list[Typed] = []  # the commands of a person
         self.verdicts_until = 0.0  # a judge waits for the outcome of something
         self.hangs = Hangs(self)
         self.unsigned = False

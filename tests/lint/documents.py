@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from pathlib import Path
 
 from tests.lint.project import PAGES, ROOT, section, text
 
@@ -49,3 +50,18 @@ def examples(page: str) -> list[str]:
     for escape, character in {r"\(aq": "'", r"\(dq": '"', r"\(ha": "^", r"\(ti": "~", r"\&": "", r"\e": "\\"}.items():
         source = source.replace(escape, character)
     return [line or lines for line, lines in re.findall(r"^\.Dl (.*\n)|^\.Bd .*\n((?:.*\n)*?)\.Ed", source, re.M)]
+
+
+def anchors(source: str) -> set[str]:
+    """As forges make them of headings."""
+    heads = re.findall(r"^#+ (.*)", source, re.M)
+    return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}
+
+
+def dead_links(page: Path) -> list[str]:
+    dead = []
+    for target, anchor in re.findall(r"\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)", text(page)):
+        file = page.parent / target if target else page
+        if not file.exists() or (anchor and anchor not in anchors(text(file))):
+            dead.append(f"{page.name}: {target}#{anchor}")
+    return dead

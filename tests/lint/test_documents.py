@@ -12,7 +12,7 @@ import yaml
 from kisscluster.base.config import Config
 from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
-from tests.lint.documents import DOCUMENTS, PROSE, typed
+from tests.lint.documents import DOCUMENTS, PROSE, dead_links, typed
 from tests.lint.project import COMMANDS, LIB, ROOT, section, text
 from tests.released.commands import parser
 from tests.unit.configure.planned import confs, planned
@@ -51,18 +51,9 @@ def test_documented_ansible_variables_exist(document: str) -> None:
     assert set(re.findall(rf"`(?:-e )?({VARIABLE})", text(document))) <= variables()
 
 
-def anchors(source: str) -> set[str]:
-    """As forges make them of headings."""
-    heads = re.findall(r"^#+ (.*)", source, re.M)
-    return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}
-
-
 @pytest.mark.parametrize("document", LINKING)
 def test_links_in_the_manual_lead_to_existing_files_and_headings(document: str) -> None:
-    for target, anchor in re.findall(r"\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)", text(document)):
-        file = (ROOT / document).parent / target if target else ROOT / document
-        assert file.exists(), target
-        assert not anchor or anchor in anchors(file.read_text()), f"{target}#{anchor}"
+    assert not dead_links(ROOT / document)
 
 
 @pytest.mark.parametrize("document", ["docs/dev/code.md", "docs/data-safety.md"])

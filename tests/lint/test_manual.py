@@ -104,7 +104,7 @@ def test_groff_formats_each_man_page_without_a_warning(page: Path) -> None:
 @each_page
 def test_cross_references_in_man_pages_lead_to_existing_pages(page: Path) -> None:
     own = re.findall(r"\bXr (kc-\S+|kisscluster\S*) (\d)", text(page))
-    known = {other.name for other in PAGES}
+    known = {other.name for other in PAGES} | {"kisscluster-trouble.7"}  # the build makes it of docs/trouble.md
     assert not [name for name, number in own if f"{name}.{number}" not in known]
 
 

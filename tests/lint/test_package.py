@@ -12,7 +12,8 @@ import pytest
 
 from tests.lab import package
 from tests.lab.host import tool
-from tests.lint.project import COMMANDS, ROOT, lint, text
+from tests.lint.documents import dead_links
+from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, lint, text
 
 
 @pytest.fixture(scope="module")
@@ -80,9 +81,17 @@ def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pag
     assert "usr/share/doc/kisscluster/CHANGELOG.md" in paths
     assert not [path for path in paths if path.endswith("/COPYING")], "debian/copyright names Debian's own copy"
     assert not [path for path in paths if path.startswith(("lib/", "bin/", "sbin/", "run/", "var/"))]
-    pages = [text(path) for path in (*(ROOT / "man").iterdir(), *ROOT.glob("docs/**/*.md"), ROOT / "debian/NEWS")]
+    assert "usr/share/man/man7/kisscluster-trouble.7.gz" in paths
+    pages = [text(path) for path in (*PAGES, *MODULES, *ROOT.glob("docs/**/*.md"), ROOT / "debian/NEWS")]
     named = {name.rstrip(".") for page in pages for name in re.findall(r"/(usr/share/doc/kisscluster/[\w.-]+)", page)}
     assert named and named <= paths, "a page names a file that is not there"
+
+
+@pytest.mark.long
+def test_installed_manual_has_no_dead_link(deb: Path, tmp_path: Path) -> None:
+    subprocess.run(["dpkg", "--extract", deb, tmp_path], check=True)
+    pages = list(tmp_path.rglob("*.md"))
+    assert len(pages) > 40 and not [link for page in pages for link in dead_links(page)]
 
 
 @pytest.mark.parametrize(("status", "shown"), [(0, ""), (1, "stop a b\n")])

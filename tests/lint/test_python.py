@@ -99,7 +99,7 @@ def test_ruff_finds_nothing() -> None:
 
 
 def test_mypy_finds_no_type_error() -> None:
-    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "lib")
+    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "lib", "debian/trouble_page.py")
     assert report.startswith("Success"), report
 
 

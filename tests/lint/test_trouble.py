@@ -7,12 +7,14 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from string import Formatter
 
 import pytest
 
 from kisscluster.base.alarm_catalogue import ALARMS, CRITICAL, REMEDIES, WARNING, Level, level_of, rows_of
-from tests.lint.project import LIB, MODULES, text
+from tests.lab.host import tool
+from tests.lint.project import LIB, MODULES, ROOT, lint, text
 
 TOPICS = {key.partition(":")[0] for key in ALARMS}
 RELEASED_REMEDIES = """attach blank boot bridge bridged carrier drbd edit file firewalld full group heartbeat hostname
@@ -46,6 +48,19 @@ def entries() -> list[list[str]]:
 
 def test_each_alarm_topic_has_an_entry_on_the_troubleshooting_page() -> None:
     assert sorted(sum(entries(), [])) == sorted(TOPICS)
+
+
+def test_man_page_has_each_topic_and_each_command_within_80_columns(tmp_path: Path) -> None:
+    page, source = tmp_path / "kisscluster-trouble.7", text("docs/trouble.md")
+    command = [sys.executable, ROOT / "debian/trouble_page.py", "2027-01-02"]
+    page.write_text(subprocess.check_output(command, input=source, text=True))
+    assert lint(tool("mandoc"), "-T", "lint", "-W", "warning", page) == ""
+    shown = lint(tool("man"), "--warnings", "-l", page, MANWIDTH="80")
+    assert set(re.findall(r"(?m)^   \[(\w+)\]$", shown)) == TOPICS
+    assert not [line for line in shown.splitlines() if len(line) > 80 or re.search(r"`|\*\*|\]\(|troff", line)]
+    assert not [line for line in re.findall(r"(?m)^    (.*)", source) if line not in shown]
+    flowing = " ".join(shown.split())
+    assert not [words for words in re.findall(r"`(.+?)`", source) if words not in flowing]
 
 
 def test_only_the_first_row_of_a_topic_groups_it_and_names_only_known_topics() -> None:

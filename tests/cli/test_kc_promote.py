@@ -39,6 +39,19 @@ def test_promote_of_a_disconnected_disk_waits_until_the_peer_releases_it(node: F
     assert node.ahead("web1").exists()
 
 
+@pytest.mark.parametrize("verb", ["dump", "new-current-uuid"])
+def test_guest_that_ran_without_a_disk_is_promoted_even_if_it_gets_no_new_identifier(node: FakeNode, verb: str) -> None:
+    node.links(DEAD)
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"peer/local/running/web1": "", "peer/drbd/web1": "Connected Primary/Secondary Diskless/UpToDate r"})
+    node.ahead("web1").parent.mkdir(exist_ok=True)
+    node.ahead("web1").touch()
+    node.answer("drbdadm", "get-gi", "echo 0000000000002000:0000000000001000:0:0:1:1:0:0:0:0")
+    node.answer("drbdadm", verb, "exit 10")
+    done = node.call("kc-promote", "web1")
+    assert done.returncode == 0 and f"drbdadm {verb}" in done.stderr and node.called()[-1] == "drbdadm primary web1"
+
+
 def test_promote_after_the_peers_death_needs_a_record_that_the_disks_were_in_sync(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)

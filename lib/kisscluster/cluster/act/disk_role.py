@@ -4,7 +4,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
-from kisscluster.base.exits import Exit
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
@@ -37,9 +37,10 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
 def lock_out_old_instance(call: Call, local: LocalNode, vm: Vm) -> None:
     """An error does not keep the guest down: while it runs here, DRBD refuses a second primary anyway."""
     if takes_over_served_guest(state_files.facts_of(local, vm)[1]) and drbd.has_diverged(call.runner, vm.name):
-        ended = drbd.renew_identifier(call.runner, vm.name)
-        if ended.status:
-            call.warn(f"{vm.name}: drbdadm new-current-uuid: {ended.status}: {ended.message}")
+        try:
+            drbd.renew_identifier(call.runner, vm.name).checked(f"{vm.name}: drbdadm new-current-uuid")
+        except Failure as failure:
+            call.warn(str(failure))
 
 
 def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:

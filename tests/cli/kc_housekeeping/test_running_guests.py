@@ -3,6 +3,7 @@
 import os
 import socket
 import subprocess
+from unittest.mock import patch
 
 import pytest
 
@@ -85,6 +86,23 @@ def test_periodic_check_reports_a_qemu_that_has_long_stopped_answering(
     with node.qemu():
         node.call("kc-housekeeping")
     assert "hangs" not in node.call("kc-status").stdout
+
+
+def test_qemu_that_only_answers_slowly_is_not_reported_as_hung(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The alarm advises cutting the guest's power."""
+    connect, usual = running_guests.qemu.connect, running_guests.QMP_TIMEOUT
+
+    def answers_after_a_second(root: str, name: str, timeout: float):
+        return connect(root, name if timeout > 1 else "nobody", 60)
+    monkeypatch.setattr(running_guests.qemu, "connect", answers_after_a_second)
+    monkeypatch.setattr(running_guests.qemu.Process, "gone", lambda *_: False)
+    node.settle()
+    node.facts({"local/running/web1": ""})
+    with node.qemu(), patch.object(running_guests, "QMP_TIMEOUT", usual):
+        node.call("kc-housekeeping")
+        make_old(node.run / "silent/web1")
+        node.call("kc-housekeeping")
+    assert "hangs" not in node.call("kc-status").stdout and not (node.run / "silent/web1").exists()
 
 
 def test_periodic_check_reports_virtio_queues_that_the_peers_qemu_would_refuse(node: FakeNode) -> None:

@@ -15,6 +15,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
+LAST_CHANCE = 2.0  # seconds for the answer before an alarm: on a busy node, QEMU or we may wait for a processor
 MAX_SILENCE = 20.0  # seconds without an answer, or in a migration's last step, until this is reported
 MAX_TAKEN = 300.0  # the same while another program occupies the monitor
 RUNNING_STATES = frozenset({"running", "save-vm", "restore-vm"})
@@ -62,8 +63,10 @@ def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
     """Record the guest's state. A QEMU that hangs, for example on a dead device, gives no answer for a long time."""
     there = local.run.read(Run.QEMU.peer) or local.run.read(Run.KEPT_QEMU) or ""
     arrives = local.run.has(Run.INCOMING / name)
+    silence = local.run.age(Run.SILENT / name) or 0.0
+    is_alarm_due = silence >= MAX_SILENCE and not local.run.has(Run.HALTED / name)
     try:
-        with qemu.connect(local.run.root, name, QMP_TIMEOUT) as qmp:
+        with qemu.connect(local.run.root, name, LAST_CHANCE if is_alarm_due else QMP_TIMEOUT) as qmp:
             state = re.sub(r"[^a-z-]", "?", str(qmp.execute("query-status").get("status", "")))[:20]
             refused = virtio_queues.refuses(there) and virtio_queues.too_long(qmp)
     except Failure:
@@ -74,7 +77,6 @@ def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
         state = SILENT  # the remedy of any other state would resume a guest that the peer may have
     if state == SILENT or (arrives and state == "paused"):
         call.write(local.run, Run.SILENT / name, "")
-        silence = local.run.age(Run.SILENT / name) or 0.0
         if silence >= MAX_SILENCE and is_monitor_taken(local, name):
             state = TAKEN
         if silence < (MAX_TAKEN if state == TAKEN else MAX_SILENCE):

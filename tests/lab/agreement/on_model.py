@@ -111,11 +111,13 @@ class ModelNode(Node):
 
     def break_disk(self) -> None:
         self.side.broken = True
-        with suppress(Refused):
-            self.side.fail()
+        is_source = self.side.state is not None and self.side.state.conn is Conn.SOURCE
+        if not (is_source and self.side.mirror.toss()):  # or the resync's target still confirms the next write
+            self.notice_broken_disk()
 
     def notice_broken_disk(self) -> None:
-        """The model notices it at once."""
+        with suppress(Refused):
+            self.side.fail()
 
     def mend_disk(self, empty: bool) -> None:
         self.side.broken = False
@@ -159,6 +161,8 @@ def _is_alike(seen: str, model: str, several: bool) -> bool:
     """With several volumes, the kernel calls more handlers, and may remember the peer's disk for only one."""
     if several:
         seen = " ".join(word for word in seen.split() if word not in HANDLERS - {"split-brain", *model.split()})
+        if "/Unknown" in seen:  # a write that has reached only some volumes counts as missing
+            seen = re.sub(r"(\d+)\+(\d+)", lambda found: min(found.groups(), key=int), seen)
         model = re.sub(r"(/Unknown \w+)/\w+", r"\1/*", model)
     return fnmatchcase(seen, model)
 

@@ -6,6 +6,7 @@ The names in brackets are the kernel's functions. tests/lab/agreement compares t
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
@@ -163,6 +164,10 @@ class Resource:
         self.epoch += 1
         return self._join(conn, peer)
 
+    def would_refuse(self, peer: Hello) -> bool:
+        """The peer may then see nothing but a closed connection."""
+        return Effect.CLOSE in replace(self, meta=deepcopy(self.meta), fresh=lambda: 0).meet(peer)
+
     def meet_disk(self, peer: Hello) -> list[Effect]:
         """One of the connected nodes attaches its disk. It hears from the other only if that one agrees."""
         if self._shows_other_data(peer):
@@ -233,8 +238,11 @@ class Resource:
 
     def hang_up(self, conn: Conn = Conn.WAITING, **disks: Disk) -> list[Effect]:
         """A connection ends, or an attempt at one [conn_disconnect]."""
-        if self.disk is Disk.NEGOTIATING:
-            disks = {"disk": self.hello().disk if self.exposed == self.meta.current else Disk.DISKLESS}
+        if self.disk is Disk.NEGOTIATING and self.exposed == self.meta.current:
+            peer_disk = Disk.OUTDATED if self.meta.peer_outdated else max(self.peer_disk, Disk.INCONSISTENT)
+            disks = {"disk": self.hello().disk, "peer_disk": peer_disk}
+        elif self.disk is Disk.NEGOTIATING:
+            disks = {"disk": Disk.DISKLESS, "peer_disk": Disk.UNKNOWN}
         self._change(conn=conn, **disks)
         return [Effect.CLOSE, Effect.FENCE] if self.state.is_unfenced and self._asks_handler() else [Effect.CLOSE]
 
@@ -245,7 +253,9 @@ class Resource:
         if not self.has_disk:
             self.exposed = current or self.exposed
         is_forced = (self.conn, self.peer_disk, disk) == (Conn.CONNECTED, Disk.INCONSISTENT, Disk.UPTODATE)
-        return self._change(peer_role=role, peer_disk=disk if is_forced or disk is Disk.DISKLESS else self.peer_disk)
+        if disk is Disk.DISKLESS:  # that also ends a negotiation
+            return self._change(peer_role=role, peer_disk=disk, disk=self.hello().disk)
+        return self._change(peer_role=role, peer_disk=disk if is_forced else self.peer_disk)
 
     def disconnect(self) -> list[Effect]:
         """Part at once, without the peer's consent."""
@@ -330,6 +340,7 @@ class Resource:
         is_alone = not self.linked or self.peer_disk is Disk.DISKLESS
         if self.has_disk and (forced or (is_alone and not self.meta.bitmap)):
             self._new_id()
+            self.renewed = forced  # otherwise the kernel does not send it
         return []
 
     def consents(self) -> bool:
@@ -428,7 +439,7 @@ class Resource:
         is_in_use = Role.PRIMARY in (self.role, self.peer_role)
         if is_in_use and self.peer_disk is not Disk.UPTODATE and self.exposed not in (0, meta.current):
             raise Refused(10, "Failure: (150) Can only attach to the data we lost last (see kernel log).")
-        self.crashed = meta.primary
+        self.crashed = meta.crashed or (meta.primary and not (self.role is Role.PRIMARY and self.awaits_data))
         if self.linked:
             return self._change(disk=Disk.NEGOTIATING)
         peer_disk = Disk.OUTDATED if meta.peer_outdated else self.peer_disk
@@ -517,7 +528,7 @@ class Resource:
         if not self.has_disk:
             return
         meta, serves_peer = self.meta, self.peer_role is Role.PRIMARY and self.peer_disk is Disk.DISKLESS
-        meta.primary = self.role is Role.PRIMARY or serves_peer or self.crashed
+        meta.primary, meta.crashed = self.role is Role.PRIMARY or serves_peer, self.crashed
         meta.consistent, meta.up_to_date = self.disk > Disk.INCONSISTENT, self.disk > Disk.OUTDATED
         meta.connected = self.linked
         meta.peer_outdated = self.peer_disk in (Disk.INCONSISTENT, Disk.OUTDATED)

@@ -106,6 +106,7 @@ class Meta:
     up_to_date: bool = False
     peer_outdated: bool = False
     primary: bool = False
+    crashed: bool = False  # it was primary at a crash, and has not been in sync since
     connected: bool = False
     active: bool = False  # the activity log has an entry
     dirty: set[int] = field(default_factory=set)

@@ -231,6 +231,8 @@ class Side:
     def joined(self, peer: Side, connection: object) -> None:
         """The handshake went well on both sides."""
         self.linked_to, self.connection, self.announced, self.released = peer, connection, None, False
+        if self.waiting and self.need().conn is Conn.BITMAP_SOURCE:
+            self.need().write(0)  # until the resync begins, a write only marks its block
         for number in list(self.unacknowledged):
             self._replicate(number)
 
@@ -453,7 +455,7 @@ class Side:
         self.meta.active |= state.has_disk
         where = self if good or not self.linked_to else self.linked_to
         history.parents[number] = where.content
-        if good:
+        if good and not self.broken:
             self.content = number
 
         results: list[bool] = []
@@ -556,8 +558,10 @@ class Mirror:
                 return
         assert one.state and two.state
         self.break_tie()
-        hellos = one.state.hello(), two.state.hello()
-        effects = {one: one.state.meet(hellos[1]), two: two.state.meet(hellos[0])}
+        hellos = {side: side.need().hello() for side in (one, two)}
+        late = next((side for side in hellos if side.peer.need().would_refuse(hellos[side]) and self.toss()), None)
+        effects = {side: side.need().hang_up() if side is late else side.need().meet(hellos[side.peer])
+                   for side in hellos}
         if one.state.linked and two.state.linked:
             connection = object()
             one.joined(two, connection)

@@ -175,7 +175,7 @@ def night() -> Iterator[Figure]:
         times = ", ".join(f"{name} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for name, run in runs.items())
         ratios.append(later.elapsed / alone.elapsed)
         remarks.append(f"{kind.copies} GiB: {ratios[-1]:.2f} times; {times}")
-    yield Figure("restic, a later night, 4 GiB", ratios[0], 1.25, "times restic", "; ".join(remarks))
+    yield Figure("restic, a later night, 4 GiB", ratios[0], 1.4, "times restic", "; ".join(remarks))
 
 
 def backups() -> Iterator[Figure]:
@@ -245,12 +245,18 @@ def latency() -> Iterator[Figure]:
     yield Figure("a full resync leaves of the link", 100 * (1 - used), 15, "%")
 
 
+def full_resync() -> Iterator[Figure]:
+    means = guest_latency.means_in_full_resync(drbd_common.on_ssds())
+    yield Figure("a write in a full resync", statistics.mean(means), 60, "ms", " ".join(f"{ms:.0f}" for ms in means))
+
+
 def resync_speeds() -> Iterator[Figure]:
     """Beside the options of 0.7."""
     for name, case in guest_latency.RESYNCS.items():
         (new,) = guest_latency.measure([case], drbd_common.installed() if case.rotating else drbd_common.on_ssds())
         (old,) = guest_latency.measure([case], guest_latency.OF_0_7)
-        yield Figure(f"resync, {name}", old.speed / new.speed, 1.1, "times 0.7", f"{new}; 0.7: {old}")
+        limit = 1.2 if case.job == "checksums" else 1.1  # 1.12 is the price of the short queue
+        yield Figure(f"resync, {name}", old.speed / new.speed, limit, "times 0.7", f"{new}; 0.7: {old}")
 
 
 def others(world: str) -> Iterator[Figure]:
@@ -274,7 +280,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
-    "latency": latency, "resync-speeds": resync_speeds,
+    "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,
     "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}

@@ -29,6 +29,7 @@ class Case(NamedTuple):
     pause: float = 0.1  # mean seconds between a guest's writes; 0: the guests are idle
     warm_up: float = 1.0
     seconds: float = 3.0  # 0: until the resync ends
+    seed: int = 0  # of the guests' pauses
 
 
 class Result(NamedTuple):
@@ -48,6 +49,7 @@ class Result(NamedTuple):
 QUIET, FULL_RESYNC = "a quiet pair", "a full resync"
 BENCH = ["qemu-img", "bench", "-fraw", "-tnone", "-n", "-s1M", DISK]
 AFTER_CRASH = Case("checksums", 10, sizes=[384] * GUESTS, warm_up=4, seconds=4)
+ALL_RESYNC, RUNS = Case("resync", GUESTS, warm_up=4, seconds=6), 3
 BOOTS = [
     {
         QUIET: Case("quiet", 0),
@@ -56,7 +58,7 @@ BOOTS = [
         "a backup without pauses": Case("program", command=[*BENCH, "-d4"]),
         "a neighbour that writes": Case("program", command=[*BENCH, "-d32", "-w"]),
     },
-    {FULL_RESYNC: Case("resync", GUESTS, warm_up=4, seconds=6)},
+    {FULL_RESYNC: ALL_RESYNC},
     {"a resync after a crash": AFTER_CRASH},
     {"a comparison": Case("comparison", warm_up=4)},
 ]
@@ -92,6 +94,11 @@ def measure(cases: Iterable[Case], common: str, of_peer: str = "") -> list[Resul
         files[f"{number:02}.json"] = json.dumps({**case._asdict(), "options": nodes})
     lines = counted_machine.run("for case in *.json; do python3 jobs.py $case; done", files)
     return [Result(**json.loads(line)) for line in lines if line.startswith("{")]
+
+
+def means_in_full_resync(common: str) -> list[float]:
+    """Milliseconds of a write, for each run. A third of the writes hardly wait, so the median is unsteady."""
+    return [statistics.mean(measure([ALL_RESYNC._replace(seed=seed)], common)[0].concerned) for seed in range(RUNS)]
 
 
 def column(common: str) -> dict[str, Result]:

@@ -28,7 +28,7 @@ def in_background(function, *arguments):
 def guest(number):
     """The pauses are random, or the writes would fall into step with DRBD's ten turns a second."""
     disk, block = os.open(f"/dev/drbd{number}", os.O_WRONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
-    dice = random.Random(number)
+    dice = random.Random(f"{case.seed} {number}")
     while True:
         time.sleep(dice.uniform(0, 2 * case.pause))
         start = time.monotonic()

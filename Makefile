@@ -16,12 +16,13 @@ sources  = CHANGELOG.md CONTRIBUTING.md COPYING Makefile README.md SECURITY.md \
            ansible bin completions debian docs drbd etc lib libexec man setup.py systemd
 # runs a module of tests/ as a program
 module   = PYTHONPATH=lib:. $(PYTHON) -m
+selection = $(if $(PART),--part $(PART)) $(if $(AFRESH),--afresh)
 
 export PATH := $(PATH):/usr/sbin:/sbin
 # each pytest would compile all tests again
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help deps deps-lab deps-test test test-long worlds scenarios scenarios-page mutants golden search life cuts demo bench deb repository clean
+.PHONY: help deps deps-lab deps-test test test-long worlds rare scenarios scenarios-page mutants golden search life cuts demo bench deb repository clean
 
 help:        ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' Makefile | expand -t 21
@@ -44,8 +45,11 @@ test: deps-test      ## after each change: linters, decisions, commands, the rel
 test-long: deps-lab  ## the slower tests, real faults on containers, and KVM on the real DRBD
 	@$(module) tests.runner long
 
-worlds: deps         ## before a release; takes hours, and continues after an interruption unless AFRESH=1
-	@$(module) tests.runner worlds $(if $(AFRESH),--afresh)
+worlds: deps         ## before a release; takes hours. PART=NAME selects one part, and AFRESH=1 repeats what has passed
+	@$(module) tests.runner worlds $(selection)
+
+rare: deps           ## the rare cases that `make worlds` leaves out, with the same options
+	@$(module) tests.runner rare $(selection)
 
 scenarios: deps-test  ## run every scenario in the simulator
 	$(PYTEST) tests/scenario/test_simulator.py tests/scenario/test_notifications.py

@@ -21,8 +21,8 @@ HANDLER = ". /etc/fence-answer"
 
 
 def sample(cases: Iterable[str], *chosen: str, hours: Collection[str] = ()) -> list[Any]:
-    """Parameters. The test's own target runs the chosen ones, `make worlds` those in `hours`, and none the others."""
-    marks = dict.fromkeys(cases, [pytest.mark.by_name])
+    """The test's own target runs the chosen ones, `make worlds` those in `hours`, `make rare` the rest."""
+    marks = dict.fromkeys(cases, [pytest.mark.rare])
     assert not (unknown := {*chosen, *hours} - marks.keys()), f"no such case: {unknown}"
     marks |= dict.fromkeys(hours, [pytest.mark.hours]) | dict.fromkeys(chosen, [])
     return [pytest.param(name, marks=marks[name]) for name in marks]

@@ -139,7 +139,7 @@ def start_with_backups(pair: ContainerPair, serial: Serial, tmp_path: Path) -> S
     return Shop(pair, serial)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_keeps_writing_after_being_paused_3000_times_as_for_a_backup(
         pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     """All threads share one processor, and the guest reads all the time. That makes QEMU likely to lose an interrupt.

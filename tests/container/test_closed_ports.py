@@ -78,7 +78,7 @@ def lose_power(pair: ContainerPair, victim: str) -> None:
         assert "cram-hmac-alg" not in pair.run(node, "drbdadm dump").stdout
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_mirror_connects_again_if_either_node_loses_power_at_any_step_of_the_upgrade_from_0_4() -> None:
     release = package.released("db285af2")
     with closing(ContainerPair(release)) as pair:

@@ -127,7 +127,7 @@ exec /usr/bin/qemu-img "$@"
 AT_A_TERMINAL = "systemd-run --unit=typed -p StandardError=file:/run/typed -p KillMode=process kc-configure cut"
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
     pair.run("node1", IMAGE)
     pair.write("node1", "/usr/local/bin/qemu-img", ENDLESS_COPY, mode=0o755)
@@ -143,7 +143,7 @@ def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair
     assert "/cut deleted" in configure(pair, "node1", "cut")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_configure_check_reports_an_empty_guest_yml_file_and_more_than_500_guests(pair: ContainerPair) -> None:
     pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/blank.yml")
     lines = pair.run("node1", "kc-configure --check blank", timeout=600, check=False).stderr.splitlines()
@@ -155,7 +155,7 @@ def test_configure_check_reports_an_empty_guest_yml_file_and_more_than_500_guest
     assert done.returncode == 1 and done.stderr.endswith("expected at most 500 guests\n")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: ContainerPair) -> None:
     """All wrong files exist at once. Each run's reported files are removed, until none is left."""
     assert set(WRONG) == {*config.VM, *OWN_KEYS}, "a key that is new needs a value that is wrong"
@@ -176,7 +176,7 @@ def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Cont
     assert not files and written_state(pair) == before
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: ContainerPair) -> None:
     """Otherwise it would become a new guest with empty disks."""
     before = written_state(pair)
@@ -191,7 +191,7 @@ def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: 
     pair.run("node1", f"cd {DEFINITIONS} && rm vm/shop.yml && git checkout vm/web1.yml")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_invalid_yml_file_of_one_guest_does_not_keep_others_from_being_configured(pair: ContainerPair) -> None:
     """It reaches the peer only once it is corrected. Names on the command line limit the run to those guests."""
     define(pair, "bad", "node: node1\nclock: local\n")
@@ -221,7 +221,7 @@ exec /usr/bin/qemu-img "$@"
 """
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
     """The guest does not start before its disk is complete. Both nodes have its definition, so either can finish it."""
     image, program = "/root/amiss.qcow2", "/usr/local/bin/qemu-img"
@@ -239,7 +239,7 @@ def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
         pair.run(node, f"test -e /etc/kisscluster/vm/amiss.conf && git -C {DEFINITIONS} diff --quiet HEAD")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_configure_changes_existing_guests_but_postpones_new_ones_while_the_peer_is_off(pair: ContainerPair) -> None:
     """A wrong definition is still reported."""
     pair.power_off("node2")

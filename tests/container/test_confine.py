@@ -42,7 +42,7 @@ def test_guest_that_fills_its_folder_does_not_keep_another_from_failing_over(clu
     cluster.run("node1", f"test ! -e {FOLDER}/big")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_arrives_from_another_address_of_the_peer_and_then_has_no_network(cluster: ContainerPair) -> None:
     cluster.spoiled = True
     cluster.run("node1", "ip address add 10.0.0.11/24 dev stor && ip route add 10.0.0.2 dev stor src 10.0.0.11")
@@ -52,7 +52,7 @@ def test_guest_arrives_from_another_address_of_the_peer_and_then_has_no_network(
     assert not reached(cluster, "node2", "web1")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_tcp_display_and_extra_keep_the_network_until_they_are_removed(cluster: ContainerPair) -> None:
     cluster.spoiled, file = True, "/etc/kisscluster/vm/web1.conf"
     plain = cluster.read("node1", file)

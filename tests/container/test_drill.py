@@ -107,7 +107,7 @@ def assert_guests_undisturbed(pair: ContainerPair, start: float) -> float:
     return pause
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_drill_resets_one_node_reports_the_failover_time_and_leaves_the_pair_as_it_was(pair: ContainerPair) -> None:
     configure(pair, failback_after=3)
     for vm, settings in VMS.items():
@@ -143,7 +143,7 @@ def test_drill_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> 
     print(f"{done.stdout.strip()}; real guests paused {assert_guests_undisturbed(pair, start):.2f} s")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_status_and_log_show_no_fault_for_a_passing_drill(pair: ContainerPair) -> None:
     since = f"@{time.time():.0f}"
     pair.run("node1", "kc-drill --yes --no-wait", timeout=TIMEOUT)
@@ -158,7 +158,7 @@ def test_status_and_log_show_no_fault_for_a_passing_drill(pair: ContainerPair) -
     assert set(re.findall("^    (.*)", status, re.M)) == {"kc-drill --wait"}
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> None:
     """A new port forwards after 30 seconds, and so does the tap of each guest."""
     empty_node1(pair)
@@ -169,7 +169,7 @@ def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> Non
     assert 30 < json.loads(pair.run("node2", "kc-drill --wait --json").stdout)["seconds"] < 30 + 15 * slowness()
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_drill_is_inconclusive_if_the_reset_node_is_back_before_a_failover_is_due(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
@@ -177,7 +177,7 @@ def test_drill_is_inconclusive_if_the_reset_node_is_back_before_a_failover_is_du
     pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and there is no alarm")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize(("node", "phase"), [("node1", "resets"), ("node2", "ready")])
 def test_killed_drill_leaves_nothing_behind(pair: ContainerPair, node: str, phase: str) -> None:
     """In the phase `resets` the real disks are disconnected. node2 is slowed, so that it does not confirm at once."""
@@ -260,7 +260,7 @@ def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_faile
     print(f"{name}: {done.stderr.strip()}; real guests paused {pause:.2f} s")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_drill_adds_at_most_a_minute_to_the_upgrade_playbook(pair: ContainerPair, tmp_path: Path) -> None:
     """The playbook runs a drill when asked, and from then on by default."""
     control, seconds = prepare_for_upgrade(pair, tmp_path), list[float]()
@@ -277,7 +277,7 @@ def test_drill_adds_at_most_a_minute_to_the_upgrade_playbook(pair: ContainerPair
     assert seconds[1] - seconds[0] < 60
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
     configure(pair, {**FENCES, "node1": "false"}, fence_timeout=5)
     control = prepare_for_upgrade(pair, tmp_path)

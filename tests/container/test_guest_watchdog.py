@@ -12,7 +12,7 @@ from tests.container.preparation import set_up_ssh
 from tests.lab import cloud_guest, package
 from tests.lab.container import ContainerPair
 
-pytestmark = pytest.mark.by_name
+pytestmark = pytest.mark.rare
 SSH = f"ssh -i {KEY} -l debian"
 BOOT_ID = f"{SSH} -o ConnectTimeout=5 -o ServerAliveInterval=2 {SHOP} cat /proc/sys/kernel/random/boot_id"
 

@@ -82,7 +82,7 @@ def parse_counter(dump: str) -> int:
     return int("".join(reversed(re.findall(r": +(\w\w) +(\w\w) +(\w\w) +(\w\w) ", dump)[0])), 16)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_cloud_image_guest_and_its_clone_get_different_identities(pair: ContainerPair) -> None:
     """Each has its own name and the user's key. The clone shares no ID with shop, and shop is unchanged."""
     start_cloud_guest(pair, f"{cloud_guest.disk().stat().st_size >> 20}M")  # a backup reads the whole disk

@@ -72,7 +72,7 @@ def test_guest_with_uefi_and_tpm_is_imported_backed_up_and_migrated(
     migrate_and_check(pair, serial)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_imported_guest_keeps_its_data_through_rename_backup_migration_failover_and_restore(
         pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
     (definitions / "vm/shop.yml").write_text(from_proxmox(pair))

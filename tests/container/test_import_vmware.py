@@ -159,7 +159,7 @@ def test_imported_guest_writes_through_pvscsi_and_migrates(pair: ContainerPair, 
     assert "-device pvscsi," in command and re.search(rf"-device vmxnet3,\S*mac={MAC}", command), command
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_imported_from_vmx_passes_rehearsal_rollback_restore_migration_failover_and_boot_test(
         pair: ContainerPair, serial: Serial) -> None:
     put_on_esxi(pair, VMX, vmware_guest.disk())
@@ -221,7 +221,7 @@ def test_guest_from_an_ova_file_boots_and_can_change_to_virtio(
     assert wait_for_boot(serial, since, "virtio_net", "virtio_scsi") >= last
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_uefi_guest_from_vmware_boots_from_sata(pair: ContainerPair, serial: Serial) -> None:
     put_on_esxi(pair, f'{VMX}firmware = "efi"\n', vmware_guest.disk())
     type_section(pair, "As it is")

@@ -72,7 +72,7 @@ def test_installation_keeps_what_worked_or_changes_nothing(pair: ContainerPair, 
         assert_works_now_and_after_a_boot(pair, before)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_installed_node_changes_its_mode_and_back_with_the_ansible_of_debian_12(
         pair: ContainerPair, play: NetworkPlay) -> None:
     before = begin_with(pair, STARTS["prefix, route, alias and mtu"])
@@ -84,7 +84,7 @@ def test_installed_node_changes_its_mode_and_back_with_the_ansible_of_debian_12(
         assert_works_now_and_after_a_boot(pair, before)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("playbook", ["install", "upgrade"])
 @pytest.mark.parametrize(("name", "mode"), [("installer static", "networkd"), ("interfaces.d", "ifupdown")])
 def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot(
@@ -134,7 +134,7 @@ def test_switch_over_to_the_wrong_card_undoes_itself(pair: ContainerPair, play: 
     assert "br0" not in pair.run("node1", "ls /sys/class/net").stdout.split()
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("fault", ["power", "connection"])
 def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_switch_over(

@@ -150,7 +150,7 @@ def memory_settings(pair: Pair, name: str = "web3") -> list[str]:
     return [pair.run(node, command).stdout.strip() for node in NODES]
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_kc_configure_keeps_the_guest_definitions_equal_on_both_nodes(control: ControlMachine) -> None:
     create_and_change_a_guest(control)
     change_while_the_peer_is_off(control)
@@ -228,7 +228,7 @@ def counter(pair: Pair, node: str) -> int:
     return int(pair.run(node, f"od -An -tu4 -j512 -N4 {container_root.DISKS}/web3").stdout)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_install_playbook_previews_and_applies_a_changed_setting_and_refuses_an_invalid_one(
         control: ControlMachine) -> None:
     output = control.play("--check", "--diff", variables={"kisscluster_settle": 4})
@@ -240,7 +240,7 @@ def test_install_playbook_previews_and_applies_a_changed_setting_and_refuses_an_
     assert "settle   = 4" in control.pair.read("node1", CONFIG)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_install_playbook_adds_no_fence_timeout_to_an_old_configuration_unless_asked(control: ControlMachine) -> None:
     """Without `fence_timeout` the fence command must succeed. An installation must not weaken that silently."""
     conf = "/etc/kisscluster/kisscluster.conf"
@@ -277,7 +277,7 @@ NETWORKS: dict[str, object] = {"kisscluster_production_interface": "prod", "kiss
 VLAN = "ip link add link stor name probe type vlan id 9 && ip link delete probe"  # not every kernel can
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("manager", ["networkd", "ifupdown"])
 def test_install_playbook_moves_addresses_to_a_bridge_without_losing_its_connection(
         control: ControlMachine, manager: str) -> None:
@@ -348,7 +348,7 @@ def test_unsuitable_machine_is_refused_before_anything_is_changed(control: Contr
     assert_refused(control.play(variables=variables, expect=2), why)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_install_playbook_refuses_to_run_on_only_one_node(control: ControlMachine) -> None:
     assert_refused(control.play("--limit", "node1", expect=2), "exactly two hosts")
 

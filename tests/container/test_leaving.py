@@ -48,7 +48,7 @@ def test_reboot_waits_for_the_peers_lan_while_root_can_log_in_and_restarts_no_gu
     assert_runs_with_its_memory(cluster, "node2")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_reboot_starts_its_killed_heartbeat_again_and_restarts_no_guest(cluster):
     boots = cluster.boots("node1")
     begin_slow_migration(cluster, "systemctl reboot")
@@ -96,13 +96,13 @@ def test_node_fences_a_peer_that_dies_during_its_shutdown_after_the_time_of_a_bo
     pair.wait(lambda: pair.dots(VM).after(fenced, "node1"), PATIENCE, f"{VM} writes again")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_keeps_running_while_another_program_holds_its_disk_open(cluster):
     cluster.spoiled = True
     assert_guest_waits_for_its_disk(cluster)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_stays_if_its_disk_is_opened_during_the_migration_and_migrates_afterwards(cluster):
     begin_slow_migration(cluster, "kc-standby on")
     hold_disk(cluster)
@@ -123,7 +123,7 @@ def test_paused_guest_stays_paused_on_its_way_there_and_back(cluster):
     assert_runs_with_its_memory(cluster, "node1")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_restart_of_a_guest_that_cannot_migrate_ends_with_the_standby_and_continues_with_the_next(containers):
     pair = containers
     make_healthy(pair, {**setup.GUESTS, "stop_timeout": 15, "extra": '"-device nvme,serial=1"'})

@@ -97,7 +97,7 @@ def test_busy_guest_migrates_unthrottled_in_the_time_that_the_simulator_predicts
         wait_for_arrival(pair, other(node))
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("node", NODES)
 def test_migration_throttles_a_busy_guest_at_the_times_that_the_simulator_predicts(pair, node):
     start_busy_guest(pair, 50, USED)
@@ -124,7 +124,7 @@ def start_large_guest(pair, mbit):
     return migration.digest(pair, "node1", VM, 128)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_reboot_waits_for_a_migration_of_more_than_five_minutes(pair):
     memory = start_large_guest(pair, 3)
     pair.run("node1", "systemctl reboot", check=False)

@@ -51,7 +51,7 @@ def test_first_migration_over_a_slow_link_is_compressed(pair: ContainerPair) -> 
     assert 10 < float(pair.read("node1", "/run/kisscluster/link").split()[1]) < 25
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(pair: ContainerPair) -> None:
     for node in NODES:
         migration.narrow(pair, 200)
@@ -61,7 +61,7 @@ def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(
         assert migrate(pair, node) > 0.9
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("victim", ["receiving QEMU", "sender", "receiver"])
 def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_killed(
         pair: ContainerPair, victim: str) -> None:

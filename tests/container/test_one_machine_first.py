@@ -184,7 +184,7 @@ def failover(installation: Installation) -> None:
     installation.assert_has_writes("node2", {vm: installation.lab.acknowledged(vm) for vm in VMS})
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_pair_grows_from_one_machine_without_ansible(containers: ContainerPair) -> None:
     """docs/install-by-hand.md, "One machine first". The guests' disks hold their data already, and `missing` stays."""
     pair = containers
@@ -233,7 +233,7 @@ def create_and_remove_a_third_guest(pair: ContainerPair) -> None:
     assert pair.run("node1", "ls /etc/kisscluster/vm /var/lib/kisscluster/ahead").stdout.count("web") == 2 * len(VMS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_kc_configure_repeats_a_failed_disk_import_once_the_guests_home_node_joins_the_pair(
         containers: ContainerPair) -> None:
     pair = containers

@@ -2,16 +2,26 @@
 
 import re
 import time
+from contextlib import closing
 
 import pytest
 
 from tests.container.checks import assert_no_write_lost, wrote_since
-from tests.container.conftest import ready
-from tests.container.notifications import HOOK, RECEIVED
-from tests.lab import migration, setup
+from tests.container.conftest import make_healthy, ready
+from tests.lab import migration, package, setup
+from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS
 
 pytestmark = pytest.mark.hours  # CI has scenario/test_outages
+MAILBOX = "/var/mail/root"
+POSTFIX = """\
+compatibility_level = 3.6
+myhostname = node1.example.org
+inet_interfaces = loopback-only
+inet_protocols = ipv4
+default_transport = error
+alias_maps =
+"""
 
 
 def output(pair, line, status):
@@ -43,14 +53,20 @@ def test_printed_commands_bring_the_guests_back_while_the_peer_and_the_ping_addr
     pair.wait(lambda: ready(pair), 90, "the pair is healthy")
 
 
-def test_node_reports_that_its_peer_has_died_during_its_reboot(pair):
-    """The hook works only while a service with the name of the mail server runs."""
+@pytest.fixture
+def with_postfix():
+    """It delivers only to root's mailbox on its own node."""
+    with closing(ContainerPair(package.deb(), ["postfix"])) as pair:
+        make_healthy(pair)
+        pair.write("node1", "/etc/postfix/main.cf", POSTFIX)
+        pair.run("node1", f"install -m 600 /dev/null {MAILBOX} && systemctl restart postfix", 60)
+        yield pair
+
+
+def test_postfix_delivers_the_alarm_if_the_peer_dies_during_a_reboot(with_postfix):
+    pair = with_postfix
     for node in NODES:
         pair.run(node, f"sed -i 's|^    storage = .*|&\\n    fence = true|' {setup.CONFIG}")
-    hook = HOOK.replace("echo", "systemctl -q is-active postfix && echo")
-    pair.write("node1", "/etc/kisscluster/notify.d/lab", hook, 0o755)
-    pair.write("node1", "/etc/systemd/system/postfix.service", "[Service]\nExecStart=sleep infinity\n")
-    pair.run("node1", f"touch {RECEIVED} && systemctl daemon-reload && systemctl start postfix")
     pair.wait(lambda: ready(pair), 60, "both nodes have the fence commands")
     migration.fill(pair, "node1", "web1", 32, migration.RANDOM)
     migration.narrow(pair, 8)
@@ -58,6 +74,6 @@ def test_node_reports_that_its_peer_has_died_during_its_reboot(pair):
     moves = "grep -q ^moving /run/kisscluster/migration/web1"
     pair.wait(lambda: not pair.run("node1", moves, check=False).returncode, 60, "web1 migrates")
     pair.power_off("node2")
-    seconds = pair.wait(lambda: "out of service" in pair.read("node1", RECEIVED), 120, "a message leaves")
-    print(f"after {seconds:.0f} s:\n{pair.read('node1', RECEIVED)}")
+    seconds = pair.wait(lambda: "out of service" in pair.read("node1", MAILBOX), 120, "a message leaves")
+    print(f"after {seconds:.0f} s:\n{pair.read('node1', MAILBOX)}")
     assert "stop" in pair.run("node1", "systemctl list-jobs kc-leave.service").stdout

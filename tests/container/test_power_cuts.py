@@ -108,7 +108,7 @@ def wait_for_poweroff_of_node2(mains: Mains) -> None:
     assert all(runs(mains.pair, vm, "node1") for vm in VMS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_ten_second_power_cut_on_ups_moves_no_guest_and_shuts_down_no_node(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
@@ -135,7 +135,7 @@ def test_long_power_cut_on_ups_moves_all_guests_to_one_node_and_switches_the_oth
     assert mains.ends == [("node2", "poweroff")] and not ups.cuts and never_restarted(pair, began)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("reports", ["runtime", "LB"])
 def test_guests_stay_off_if_their_node_boots_again_on_a_low_ups_battery(
         site: MakeSite, pair: ContainerPair, reports: str) -> None:
@@ -188,7 +188,7 @@ def test_pair_recovers_if_the_power_returns_during_the_ups_shutdown(site: MakeSi
     assert ups.cuts == (moment in ("ups_gets_command", "outlets_are_cut"))
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
 def test_without_a_power_on_command_both_nodes_run_until_the_ups_battery_is_low(
         site: MakeSite, pair: ContainerPair) -> None:
@@ -230,7 +230,7 @@ def status(pair: ContainerPair, node: str) -> str:
     return pair.run(node, "kc-status", check=False).stdout
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_lost_contact_with_a_ups_in_bypass_stops_no_guest(site: MakeSite, pair: ContainerPair) -> None:
     """Debian 13's upsmon gives such a UPS up at the first failed poll."""
     mains = site(ups := Ups(NODES, more="BYPASS"))
@@ -258,7 +258,7 @@ def test_lost_contact_with_a_ups_in_bypass_stops_no_guest(site: MakeSite, pair: 
     assert mains.ends[:2] == [("node2", "reboot"), ("node1", "reboot")] and not mains.faults
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
 def test_ups_that_reports_no_runtime_or_charge_shuts_the_nodes_down_on_low_battery(
         site: MakeSite, pair: ContainerPair) -> None:

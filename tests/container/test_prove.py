@@ -28,7 +28,7 @@ def write_backup(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> N
     there.write_bytes((tmp_path / "disk0.qcow2").read_bytes())
 
 
-@pytest.mark.by_name  # test_reach boots a backup, and cli/kc_prove checks what is left
+@pytest.mark.rare  # test_reach boots a backup, and cli/kc_prove checks what is left
 def test_kc_prove_boots_a_backup_and_leaves_nothing_behind(cluster: ContainerPair, tmp_path: Path) -> None:
     write_backup(cluster, "node1", tmp_path, "mail login: ")
     assert "booted=yes" in cluster.run("node1", f"kc-prove {FOLDER}", timeout=90).stdout

@@ -165,7 +165,7 @@ def with_a_disk_that_its_definition_lacks(folder: Path) -> Path:
     return edited_disk(folder, "rm /etc/fstab", *fstab)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_backups_that_do_not_boot_are_reported_with_a_screenshot(pair: ContainerPair, tmp_path: Path) -> None:
     """Both nodes report them, root gets the screenshots by mail, and the backups are unchanged."""
     now = int(time.time())

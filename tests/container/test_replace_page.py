@@ -155,7 +155,7 @@ def shut_down(pair: ContainerPair, name: str) -> None:
     node.firmware = 0.0
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(
         pair: ContainerPair, control: ControlMachine) -> None:
     """Each node reports the failure and the recovery. Each step takes the administrator ten minutes."""

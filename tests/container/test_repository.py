@@ -47,7 +47,7 @@ def refused_after_a_change(pair: ContainerPair, files: list[Path], old: bytes, n
     return [result.stdout for result in results]
 
 
-@pytest.mark.parametrize("suite", ["bookworm", pytest.param("testing", marks=pytest.mark.by_name)])
+@pytest.mark.parametrize("suite", ["bookworm", pytest.param("testing", marks=pytest.mark.rare)])
 def test_apt_refuses_a_tampered_repository_and_installs_the_signed_package(publisher: Publisher, suite: str) -> None:
     """node2 has Debian 13."""
     publisher.publish(package.deb())
@@ -126,7 +126,7 @@ def test_apt_upgrade_and_downgrade_on_one_node_disturb_no_guest(pair: ContainerP
     assert_fails_over(pair, "web1")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_apt_upgrade_on_the_only_living_node_stops_no_guest(pair: ContainerPair) -> None:
     assert_fails_over(pair, "web2")
     mark(pair, "node1", "web2")
@@ -137,14 +137,14 @@ def test_apt_upgrade_on_the_only_living_node_stops_no_guest(pair: ContainerPair)
     assert all(marked(pair, "node1", vm) for vm in VMS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_a_node_takes_over_while_its_new_package_is_only_unpacked(pair: ContainerPair) -> None:
     """A large `apt upgrade` leaves it so for minutes: the old heartbeat runs beside the new commands."""
     type_line(pair, "node1", "apt-get download kisscluster && dpkg --unpack kisscluster_*.deb")
     assert_fails_over(pair, "web2")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_apt_upgrade_during_a_migration_restarts_no_guest(pair: ContainerPair) -> None:
     """The restart of a heartbeat may cancel the migration. The next one must work."""
     migration.fill(pair, "node1", "web1", 32, migration.RANDOM)
@@ -175,7 +175,7 @@ def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_r
     assert installed(pair) == ["", VERSION] and all(marked(pair, "node2", vm) for vm in VMS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_unattended_upgrades_upgrades_the_package_only_if_its_origin_is_allowed(publisher: Publisher) -> None:
     older = package.released("08077b03")
     publisher.publish(older, package.deb())

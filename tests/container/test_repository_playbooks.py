@@ -85,7 +85,7 @@ def test_upgrade_playbook_installs_a_newer_package_from_the_apt_repository_and_r
     assert installed(pair) == [NEWER, NEWER] and all(marked(pair, "node1", vm) for vm in VMS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_playbook_moves_no_guest_if_the_apt_repository_is_wrong_or_nothing_can_be_upgraded(
     control: ControlMachine, publisher: Publisher
 ) -> None:

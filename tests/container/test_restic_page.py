@@ -198,7 +198,7 @@ def test_append_only_restic_backups_cannot_be_deleted_from_a_node_and_are_restor
     assert set(place.listed("node1")) == set(GUESTS)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_install_playbook_requires_a_restic_password_and_refuses_to_replace_it(tmp_path: Path) -> None:
     settings = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
     with closing(ContainerPair(None, RESTIC)) as pair:

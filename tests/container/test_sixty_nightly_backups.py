@@ -18,7 +18,7 @@ from tests.lab.control_machine import ControlMachine
 from tests.lab.pair import NODES
 from tests.lab.setup import CONFIG
 
-pytestmark = pytest.mark.by_name
+pytestmark = pytest.mark.rare
 
 RELEASE = "8ce1793"  # 0.2, the first with nightly backups
 NIGHTS, KEPT, BY_HAND = 60, 14, 20

@@ -194,7 +194,7 @@ def test_root_gets_a_mail_about_a_dead_node(containers: ContainerPair) -> None:
     Operator(pair).until_healthy()
 
 
-@pytest.mark.by_name  # test_replace_page replaces a machine too
+@pytest.mark.rare  # test_replace_page replaces a machine too
 def test_suggested_commands_bring_a_replacement_machine_into_the_pair(pair: ContainerPair) -> None:
     """The new machine has the package, kisscluster.conf and the secret. Its disks are empty."""
     replace_node2(pair, "/etc/environment", "/usr/local/bin/editor", setup.CONFIG, setup.SECRET)

@@ -189,7 +189,7 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.by_name  # test_pair_faults has failovers beside mistakes
+@pytest.mark.rare  # test_pair_faults has failovers beside mistakes
 @pytest.mark.parametrize("seed", range(3))
 def test_kc_status_predicts_whether_a_failover_succeeds_after_a_random_misconfiguration(
         cluster: ContainerPair, seed: int) -> None:

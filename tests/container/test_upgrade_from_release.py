@@ -158,13 +158,13 @@ def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
         assert_no_write_lost(pair, vm, VMS[vm].home)
 
 
-@pytest.mark.by_name  # CI has the same faults in test_pair_faults
+@pytest.mark.rare  # CI has the same faults in test_pair_faults
 @pytest.mark.parametrize("victim", NODES)
 def test_guests_fail_over_after_a_package_upgrade_from_a_release(upgraded: ContainerPair, victim: str) -> None:
     fail_over_and_back(upgraded, victim)
 
 
-@pytest.mark.by_name  # lint/test_package_life downgrades too
+@pytest.mark.rare  # lint/test_package_life downgrades too
 def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerPair, release: Path) -> None:
     """While the versions differ, each node loses power once."""
     pair = upgraded

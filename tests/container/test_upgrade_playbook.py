@@ -80,7 +80,7 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
         pair.close()
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_from_0_3_accepts_and_reports_an_overcommit_but_no_larger_one(tmp_path: Path) -> None:
     """Each node has room for one guest, so web2 is stopped during the upgrade."""
     with closing(ContainerPair(package.released("08077b03"))) as pair:
@@ -112,12 +112,12 @@ def old_control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMac
         yield prepare_for_upgrade(pair, tmp_path_factory.mktemp("old"))
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_dry_run_of_the_upgrade_plans_no_drill_for_a_pair_that_never_passed_one(old_control: ControlMachine) -> None:
     assert upgrade(old_control, "--check", program=DEBIAN_13).count("Would run no drill") == 2
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_that_would_invalidate_a_guests_snapshot_is_refused_before_any_guest_moves(
         old_control: ControlMachine) -> None:
     control, pair, deb = old_control, old_control.pair, str(package.deb())
@@ -187,7 +187,7 @@ def test_failed_migration_stops_the_upgrade_and_moves_the_already_migrated_guest
     control.wait_until_healthy(HEALTH_TIME)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_node_that_reboots_for_an_upgrade_is_not_fenced_by_its_peer(control: ControlMachine) -> None:
     """It is silent for minutes. No guest waits for it, so its peer must not switch it off."""
     pair, before = control.pair, boots(control)
@@ -223,7 +223,7 @@ def test_upgrade_is_refused_during_standby_or_maintenance(control: ControlMachin
     control.wait_until_healthy(HEALTH_TIME)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_set_to_reboot_if_needed_reboots_only_the_node_that_requires_it(control: ControlMachine) -> None:
     """Neither node has a package to upgrade."""
     before = boots(control)
@@ -233,7 +233,7 @@ def test_upgrade_set_to_reboot_if_needed_reboots_only_the_node_that_requires_it(
     assert boots(control) == [before[0], before[1] + 1]
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_stops_if_a_node_does_not_return(control: ControlMachine) -> None:
     """That node stays in standby, and its peer is not touched. After a repair the next run continues."""
     pair, before = control.pair, boots(control)
@@ -254,7 +254,7 @@ def test_upgrade_stops_if_a_node_does_not_return(control: ControlMachine) -> Non
     assert version(control, "node2", "kc-lab") == "3"
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_upgrade_of_the_node_that_runs_ansible_is_refused(control: ControlMachine) -> None:
     inventory = control.inventory("", node1="local", node2="local")
     control.pair.write("node1", "/root/pair.json", json.dumps(inventory))

@@ -63,7 +63,7 @@ def size_seen(pair: ContainerPair, node: str, vm: str) -> int:
     return next(int(node["image"]["virtual-size"]) for node in nodes if node.get("node-name") == "disk0")
 
 
-@pytest.mark.by_name  # the next test adopts web1 too
+@pytest.mark.rare  # the next test adopts web1 too
 def test_vms_playbook_adopts_a_hand_configured_guest_without_moving_it(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     start = time.monotonic()
@@ -153,7 +153,7 @@ def remove_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
         cluster.run(node, f"test ! -e {container_root.DISKS}/web3")
 
 
-@pytest.mark.by_name  # test_one_machine_first runs the playbook on one node too
+@pytest.mark.rare  # test_one_machine_first runs the playbook on one node too
 def test_vms_playbook_postpones_a_new_guest_but_applies_changes_while_the_peer_is_off(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     cluster.power_off("node2")

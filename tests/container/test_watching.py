@@ -59,7 +59,7 @@ def test_further_bridge_that_loses_its_cable_or_card_is_reported_and_gets_no_gue
     wait_for_status(cluster, "br1 has lost its network card")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_guest_starts_again_if_its_failure_could_not_be_recorded(cluster: ContainerPair) -> None:
     cluster.spoiled = True
     units = "/run/systemd/system"

@@ -16,7 +16,7 @@ LONG_FOLDERS = {TESTS / name for name in (
     "container", "lab", "life", "net", "plugins", "runner", "stock", "virtual",
     "cli/kc_backup", "cli/kc_prove", "cli/kc_restore", "cli/kc_snapshot", "cli/pages",  # most start a real QEMU
 )}
-MARKS = ("by_name", "hours", "long")  # of several, the first counts
+MARKS = ("by_name", "rare", "hours", "long")  # of several, the first counts
 DESELECTED = pytest.StashKey[int]()
 
 
@@ -28,9 +28,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """An emulated machine takes a minute for what a container does in a second, so it needs a mark to run at all."""
+    """An emulated machine takes a minute for what a container does in a second, so its default is the last target."""
     if (folder := _long_folder(item.path)) and not _mark(item):
-        item.add_marker("by_name" if folder.name == "virtual" else "long")
+        item.add_marker("rare" if folder.name == "virtual" else "long")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

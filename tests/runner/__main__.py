@@ -1,4 +1,4 @@
-"""Run the tests of a make target: `python3 -m tests.runner long` or `worlds`."""
+"""Run the tests of a make target: `python3 -m tests.runner long`, `worlds` or `rare`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from tests.runner import targets, worlds
 from tests.runner.part import LOGS, Lane, Part
 from tests.runner.result import Outcome
 
-TARGETS = {"long": targets.long, "worlds": worlds.remaining}
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
 # An idle pair takes a third of a slow processor, so more pairs at once only make each of them live longer.
 AT_ONCE = 2
@@ -137,15 +136,15 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     return not failed and not broken
 
 
-def run(target: str) -> int:
-    parts = TARGETS[target]()
+def run(target: str, name: str | None = None, afresh: bool = False) -> int:
+    parts = targets.long() if target == "long" else worlds.remaining(target, name, afresh)
     if not parts:
         return 0
     if reason := host.obstacle("containers"):  # they need the most
         print(f"Some tests cannot run, because {reason}. They are listed at the end.", flush=True)
     play(parts, AT_ONCE)
     unsteady: list[Outcome] = []
-    if os.environ.get("CI") and target != "worlds":
+    if os.environ.get("CI") and target == "long":
         failed = [test for part in parts for test in part.result.failed() if test.is_laboratory]
         unsteady = list(again(failed)) if len(failed) <= UNSTEADY else []
     return 0 if report(parts, unsteady) else 1
@@ -160,17 +159,16 @@ def interrupt(*_: object) -> None:
 
 def main(*words: str) -> int:
     parser = argparse.ArgumentParser(prog="tests.runner", description=__doc__)
-    parser.add_argument("target", choices=TARGETS)
-    parser.add_argument("--afresh", action="store_true", help="forget which tests of `worlds` have passed")
+    parser.add_argument("target", choices=["long", *worlds.MARKS])
+    parser.add_argument("--part", choices=worlds.NAMED, help="of `worlds` or `rare`")
+    parser.add_argument("--afresh", action="store_true", help="forget which of these tests have passed")
     options = parser.parse_args(words)
     LOGS.mkdir(parents=True, exist_ok=True)
-    if options.afresh:
-        worlds.forget()
     for number in ENDINGS:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
             signal.signal(number, interrupt)
     try:
-        return run(options.target)
+        return run(options.target, options.part, options.afresh)
     except KeyboardInterrupt:
         print(f"\ninterrupted; the output so far is in {LOGS}")
         return INTERRUPTED

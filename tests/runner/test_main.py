@@ -34,7 +34,7 @@ def tests_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     toy_checkout.create(tmp_path)
     for name in ("ROOT", "LOGS"):
         monkeypatch.setattr(part, name, tmp_path)
-    monkeypatch.setitem(runner.TARGETS, "long", lambda: [part.Part("one", ["tests"])])
+    monkeypatch.setattr(runner.targets, "long", lambda: [part.Part("one", ["tests"])])
     monkeypatch.setattr("signal.signal", lambda *_: None)
     return tmp_path / "tests"
 

@@ -105,6 +105,15 @@ def test_make_worlds_repeats_only_failed_tests_unless_the_sources_change_or_afre
     assert checkout.run() == ["a", "b"]
 
 
+def test_named_part_runs_and_forgets_only_its_own_tests(checkout: Checkout) -> None:
+    checkout.add("tests/container/test_it.py", "a")
+    checkout.add("tests/unit/test_it.py", "b")
+    assert checkout.run("--part", "containers") == ["a"]
+    assert checkout.run() == ["b"]
+    assert checkout.run("--part", "containers", "--afresh") == ["a"]
+    assert checkout.run() == []
+
+
 def test_make_worlds_repeats_a_whole_file_of_dependent_tests_if_one_of_them_failed(checkout: Checkout) -> None:
     checkout.add(worlds.WHOLE[0], "a", "b")
     checkout.write("build/b.fails", "")

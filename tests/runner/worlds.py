@@ -1,18 +1,28 @@
-"""The parts of `make worlds`: the tests that have not yet passed with today's sources.
+"""`make worlds` and `make rare`: the tests that have not yet passed with today's sources.
 
 The events of earlier runs are the only record. Each pytest writes them as it goes, so they survive any interruption.
 """
 
 from __future__ import annotations
 
-import shutil
+import re
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 from tests.lab import build
 from tests.runner import part, result
 
-HOURS = "hours and not by_name"
+MARKS = {"worlds": "hours and not rare and not by_name", "rare": "rare and not by_name"}
+# For PART=NAME. A file belongs to the first one whose pattern it matches.
+NAMED = {
+    "scenarios": r"/test_scenarios\.py",
+    "installations": r"/virtual/test_(whole_way|playbooks|stock_networks)|/stock/",
+    "kernel": r"/virtual/",
+    "playbooks": r"/container/\w*(playbook|install|upgrade|repository|releases|_page|managers|one_machine)",
+    "containers": r"/(container|lab)/",
+    "commands": r"",
+}
 PAGES = ("docs/", "man/", "debian/NEWS")
 HANGS = 4 * 3600  # seconds; a single test may take an hour
 # These miss their limits beside other parts: they keep both processors busy, or boot guests at the lowest priority
@@ -34,8 +44,8 @@ def record() -> Path:
 class Recorded(part.Part):
     """Tests of one file, whose events are kept."""
 
-    def __init__(self, file: str, tests: list[str]) -> None:
-        super().__init__(f"worlds-{part.name_of(file)}", tests, HOURS)
+    def __init__(self, target: str, file: str, tests: list[str]) -> None:
+        super().__init__(f"{target}-{part.name_of(file)}", tests, MARKS[target])
         self.alone, self.hangs = file.startswith(ALONE), HANGS
 
     def start(self) -> None:
@@ -45,9 +55,10 @@ class Recorded(part.Part):
         super().start()
 
 
-def forget() -> None:
-    if records().exists():
-        shutil.rmtree(records())
+def forget(target: str, files: Iterable[str]) -> None:
+    for file in files:
+        for events in records().glob(f"*/{target}-{part.name_of(file)}-*.events"):
+            events.unlink()
 
 
 def passed() -> set[str]:
@@ -58,17 +69,24 @@ def passed() -> set[str]:
     return {name for name, test in last.items() if test.outcome == "passed"}
 
 
-def remaining() -> list[part.Part]:
-    """A part for each file. Those that run alone come last."""
+def named_part(file: str) -> str:
+    return next(name for name, pattern in NAMED.items() if re.search(pattern, file))
+
+
+def remaining(target: str, name: str | None = None, afresh: bool = False) -> list[part.Part]:
+    """One pytest for each file. Those that run alone come last. `name`: one of NAMED."""
+    files = {file: tests for file, tests in part.collect(MARKS[target]).items() if name in (None, named_part(file))}
+    if afresh:
+        forget(target, files)
     known, parts, total, count = passed(), [], 0, 0
-    for file, tests in part.collect(HOURS).items():
+    for file, tests in files.items():
         left = [test for test in tests if test not in known]
         if left and file in WHOLE:
             left = tests
         if left:
-            parts.append(Recorded(file, [file] if left == tests else left))
+            parts.append(Recorded(target, file, [file] if left == tests else left))
         total, count = total + len(tests), count + len(left)
     if count < total:
         print(f"{total - count} of {total} tests have passed with these sources. "
-              "To repeat them: make worlds AFRESH=1", flush=True)
+              "To repeat them, add AFRESH=1", flush=True)
     return sorted(parts, key=lambda one: one.alone)

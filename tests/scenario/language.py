@@ -172,9 +172,15 @@ class Scenario:
         """The header's values that describe the pair."""
         return tuple(self.header.get(key, "") for key in SETUP)
 
-    def daily(self, world: str) -> bool:
-        """Does `make worlds` play it there?"""
-        return self.header.get("daily") in ("yes", world)
+    @property
+    def laboratory(self) -> str:
+        """The one in which it runs, or "". The kernel's comes first."""
+        return next((world for world in ("virtual", "container") if world in self.worlds), "")
+
+    @property
+    def is_main(self) -> bool:
+        """`make worlds` plays it in its laboratory. `make rare` plays the others."""
+        return "daily" in self.header or "listed" in self.header
 
     def settings(self, key: str) -> dict[str, str]:
         """`config: settle=5 deadtime=3` as a dictionary."""
@@ -202,10 +208,8 @@ def parse(name: str, text: str) -> Scenario:
             raise Mistake(f"{name}.scenario: {key}: is missing")
     if out.header["survived"] not in SURVIVED:
         raise Mistake(f"{name}.scenario: survived: expected one of {', '.join(SURVIVED)}")
-    if out.header.get("daily", "yes") not in ("yes", *WORLDS[1:]):
-        raise Mistake(f"{name}.scenario: daily: {out.header['daily']}: expected yes, container or virtual")
-    if out.header.get("daily") in out.left_out:
-        raise Mistake(f"{name}.scenario: daily: {out.header['daily']}: the scenario does not run there")
+    if out.header.get("daily", "yes") != "yes":
+        raise Mistake(f"{name}.scenario: daily: {out.header['daily']}: expected yes")
     if "listed" in out.header and (out.header["listed"] != "yes" or "virtual" in out.left_out):
         raise Mistake(f"{name}.scenario: listed: expected yes, and only if it runs on the virtual pair")
     if "begins" in out.header and (out.header["begins"] != "alone" or out.worlds != ["simulator"]):

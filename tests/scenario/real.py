@@ -199,13 +199,13 @@ def run(scenario: Scenario, pair: Pair, world: str) -> str:
 
 
 def marked(world: str) -> list[Any]:
-    """For pytest.mark.parametrize: the scenarios of a world. `make worlds` plays the daily ones.
+    """For pytest.mark.parametrize: the scenarios of that laboratory.
 
     Those with the same configuration follow each other, because a change takes time.
     """
     mark = pytest.mark
-    return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.daily(world) else mark.by_name)
-            for scenario in sorted(load_all(world), key=lambda scenario: scenario.setup)]
+    return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.is_main else mark.rare)
+            for scenario in sorted(load_all(world), key=lambda scenario: scenario.setup) if scenario.laboratory == world]
 
 
 # Before the first step

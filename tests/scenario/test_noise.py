@@ -41,7 +41,7 @@ def failover_seconds(world, steps, seed=0):
 
 
 def few_and_many(few, many):
-    return [pytest.param(few, marks=pytest.mark.long), pytest.param(many, marks=pytest.mark.by_name)]
+    return [pytest.param(few, marks=pytest.mark.long), pytest.param(many, marks=pytest.mark.rare)]
 
 
 @pytest.mark.parametrize("count", few_and_many(15, 150))

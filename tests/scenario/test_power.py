@@ -100,7 +100,7 @@ def test_the_pair_recovers_from_a_random_power_cut(seed: int) -> None:
     assert not wrong, wrong
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 def test_the_pair_recovers_from_a_thousand_random_power_cuts() -> None:
     seen: Counter[str] = Counter()
     for seed in range(1000):

@@ -100,11 +100,11 @@ def test_scenario_parser_names_the_file_and_line_of_a_syntax_error() -> None:
         parse("x", text)
 
 
-def test_scenario_parser_refuses_daily_for_a_laboratory_that_the_scenario_leaves_out() -> None:
-    text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\nnot in container: it has no kernel\n"
-    assert parse("x", text + "daily: virtual\n").daily("virtual")
-    with pytest.raises(Mistake, match="^x.scenario: daily: container: "):
-        parse("x", text + "daily: container\n")
+def test_scenario_runs_on_containers_only_if_the_kernel_cannot_play_it() -> None:
+    text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\n"
+    assert parse("x", text).laboratory == "virtual"
+    assert parse("x", text + "not in virtual: x\n").laboratory == "container"
+    assert parse("x", text + "not in virtual: x\nnot in container: x\n").laboratory == ""
 
 
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in FACTS.items() for value in values])

@@ -186,7 +186,7 @@ def test_storage_cable_that_is_pulled_briefly_during_a_reboot_restarts_no_guest(
     assert not story_of_restart(world, "storage cable", "node1", target)
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("fault", PASSING)
 @pytest.mark.parametrize("move", ["reboot", "standby", "failback"])
 def test_passing_fault_at_ten_moments_of_a_planned_move_restarts_no_guest(move, fault):

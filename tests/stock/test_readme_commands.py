@@ -70,7 +70,7 @@ def test_make_test_and_then_make_deb_pass_on_a_new_debian_13(debian: Path) -> No
     type_in(debian, "make test; make deb; dpkg --info build/deb/kisscluster.deb")
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("release", ["bookworm", "trixie"])
 def test_make_demo_on_virtual_machines_and_then_make_test_pass_on_a_new_debian(debian: Path) -> None:
     type_in(debian, "set -o pipefail; make demo | tee /demo.txt; make test")

@@ -42,7 +42,7 @@ def seconds(pair: SmallPair, count: int) -> float:
     return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("kind", ["folder", "0.4", "ssh", "restic"])
 def test_listing_and_pruning_5000_backups_take_at_most_twelve_times_the_work_of_500(tmp_path: Path, kind: str) -> None:
     few, many = (seconds(pair_with(tmp_path / str(count), kind, count), count) for count in (500, 5000))

@@ -188,7 +188,7 @@ def restic_of(pid: int) -> list[int]:
     return [int(pid_text) for pid_text in found.stdout.split()]
 
 
-@pytest.mark.parametrize("moments", [2, pytest.param(20, marks=pytest.mark.by_name)])
+@pytest.mark.parametrize("moments", [2, pytest.param(20, marks=pytest.mark.rare)])
 @pytest.mark.hours
 def test_killing_kc_backup_or_restic_leaves_no_truncated_backup(site: Site, moments: int) -> None:
     """The kills are spread over the time for which restic runs. At each moment, both processes are tried."""

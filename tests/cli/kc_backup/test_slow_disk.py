@@ -105,7 +105,7 @@ def test_backup_error_blames_a_slow_disk_and_not_a_full_one_if_the_scratch_folde
     assert "too slow" in explain_lost(str(tmp_path)) and "is full" not in explain_lost(str(tmp_path))
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize(("verb", "span"), [("write", 512), ("read", 512), ("write", 16)])
 def test_guest_keeps_half_of_its_disk_speed_during_a_backup(node: FakeNode, target: Path, verb: str, span: int) -> None:
     """The figures of docs/performance.md. The first write to a block also costs a read, which halves its speed."""

@@ -71,7 +71,7 @@ def restore_damaged(site: Site, rounds: int, harms: list[str], below: str = "") 
     assert refused >= rounds // 2
 
 
-@pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.by_name)])
+@pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.rare)])
 @pytest.mark.parametrize("kind", ["folder", "ssh", "pipe"])
 @pytest.mark.hours
 def test_randomly_damaged_backup_is_restored_exactly_or_refused(site: Site, rounds: int) -> None:

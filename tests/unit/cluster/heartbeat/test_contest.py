@@ -36,7 +36,7 @@ def test_no_pattern_of_contact_lets_both_nodes_win(settings, slot, choices):
         assert not two_winners(parted(settings, phases), slot, choices), phases
 
 
-@pytest.mark.by_name
+@pytest.mark.rare
 @pytest.mark.parametrize("phases", PHASES, ids=str)
 def test_no_pattern_on_a_fine_grid_lets_both_nodes_win(phases):
     assert not two_winners(parted(BOTH, phases), 0.25, IN_TURNS)

@@ -29,14 +29,7 @@ SECTIONS = {  # heading: introduction, if the heading needs one
     "Troubled packets": "Packets are delayed, duplicated or reordered.",
     "Double faults": "",
     "Not survived without fencing": """\
-**The storage link and the LAN between the nodes both fail, but each node still reaches the switch.** To each node, its
-peer seems to have lost power. Both nodes run all guests whose copies were in sync, and clients may reach
-either instance of a guest.
-
-When the nodes hear each other again, each guest keeps running only on its home node. The copies stay disconnected until
-you choose one copy of each disk; what was written to the other since the split is lost. A `fence` command for each node
-prevents this split brain if one of the two commands succeeds. If both keep failing, the split brain begins after
-`fence_timeout`, unless that is 0 or unset: see kisscluster.conf(5).""",
+This is the split brain that can happen [when both networks fail](../docs/networks.md#when-both-networks-fail).""",
     "With a fence command": "Before a failover, a node fences its peer: it runs a command that switches the peer off.",
     "Administration": "",
     "A pair that begins with one machine": "",
@@ -55,7 +48,11 @@ add your guest's boot time. If a guest needs a repair or a command, the pause in
 A node that **resets itself** does a hard reboot, because nothing else ends a guest whose disk is frozen or hangs.
 """
 SUMMARY = {
-    "a node loses power, panics or hangs": "its guests begin to boot on the peer after about `deadtime` (3 s)",
+    "a node loses power, panics or hangs":
+        "its guests begin to boot on the peer after about `deadtime` (3 s), if [the ping address answers]"
+        "(networks.md#the-ping-address). The peer's own guests cannot write until then",
+    "a node's guests fail over twice in a week, or the node is reset for its disk":
+        "they stay on the peer until you type `kc-standby off` on that node",
     "a node loses its LAN":
         "its guests are unreachable until they have migrated to the peer. That begins after about 3 s, "
         "if the peer's LAN has been up for `settle` (30 s). [A large guest](migration.md) is restarted there instead",
@@ -71,8 +68,11 @@ SUMMARY = {
         "the guest boots again, unless it has been started 3 times in 10 minutes; then it stays down, with an alarm",
     "a disk fails": "its guests use the peer's copy over the network, and migrate there",
     "a disk hangs under a running guest":
-        "kc-status reports it after 30 s. [Usually](limits.md) its node resets itself after two minutes, "
-        "and the guests boot on the peer",
+        "kc-status reports it after 30 s. If [the peer is ready](data-safety.md#a-hung-node-waits-for-its-peer), "
+        "the node resets itself after two minutes (`hang_timeout`), and its guests boot on the peer. That takes up to "
+        "four minutes while guests on other disks migrate. A software RAID first gets ten minutes to drop the disk",
+    "the power fails, and there is [a UPS](power.md)":
+        "guests run until the last battery is low, are then shut down, and boot when the power is back",
     "you reboot or power off a node": "its guests migrate to the peer first, for [up to 25 minutes](migration.md)",
     "both nodes lose power, and one returns":
         "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",
@@ -85,10 +85,10 @@ SHORT = f"""\
 The times apply without [fencing](fencing.md). kc-status shows each problem ([trouble.md](trouble.md)), and kc-notify
 reports those that last or keep returning ([monitoring.md](monitoring.md)).
 
-The tables below are generated from tests that run in a simulator, on containers, and on virtual machines with the real
-DRBD. In the source tree, `make scenarios-page` lists all {{count}} scenarios.
+The tables below are generated from {{listed}} scenarios. CI plays them in a simulator, and `make worlds` on the kernel's DRBD.
+In the source tree, `make scenarios-page` lists all {{count}} scenarios.
 
-{FIGURES.replace("../docs/", "")}"""
+{FIGURES}"""
 WHOLE = f"""\
 # All scenarios
 
@@ -114,8 +114,9 @@ def short(scenarios: list[Scenario]) -> str:
     plain = [one for one in scenarios if "listed" in one.header]
     groups = {group: of_group(group, plain) for group in SECTIONS}
     lines = (f"| {fault} | {end} |" for fault, end in SUMMARY.items())
-    head = SHORT.format(count=len(scenarios), table="\n".join(["| fault | what happens |", "|---|---|", *lines]))
-    return page(head, {group: own for group, own in groups.items() if own}, False)
+    table = "\n".join(["| fault | what happens |", "|---|---|", *lines])
+    head = SHORT.format(count=len(scenarios), listed=len(plain), table=table)
+    return page(head, {group: own for group, own in groups.items() if own}, False).replace("../docs/", "")
 
 
 def of_group(group: str, scenarios: list[Scenario]) -> list[Scenario]:

@@ -3,16 +3,30 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from dataclasses import replace
 
 import pytest
 
+from tests.scenario import real
 from tests.scenario.failures import FAILURES_PAGE, SECTIONS, pause, short, whole
 from tests.scenario.language import Mistake, load_all
 
 
 def test_the_failures_page_matches_the_scenarios() -> None:
     assert FAILURES_PAGE.read_text() == short(load_all()), "make golden"
+
+
+def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> None:
+    marks = {case.id: case.marks[0].name for case in real.marked("virtual")}
+    rows = re.findall(r"(?m)^\| (.+?) \| (?:a model|the kernel).* \| (\d+) \|",
+                      FAILURES_PAGE.with_name("limits.md").read_text())
+    played = Counter(marks.values())
+    assert [(target.partition(",")[0], int(count)) for target, count in rows] == [
+        ("at every change", len(load_all("simulator"))), ("at every change", played["long"]),
+        ("`make worlds`", played["hours"]), ("`make rare`", played["rare"])]
+    listed = [scenario for scenario in load_all() if "listed" in scenario.header]
+    assert all(marks[scenario.name] == "hours" and "simulator" in scenario.worlds for scenario in listed)
 
 
 def test_the_failures_page_has_fewer_than_5000_words() -> None:

@@ -49,9 +49,9 @@ def test_testing_page_describes_every_condition_of_the_scenario_language() -> No
     assert not [kind for kind, words in ROWS.items() if words not in rows]
 
 
-def test_judges_the_testing_page_and_the_page_of_limits_have_the_same_exceptions() -> None:
+def test_judges_the_testing_page_and_the_manual_have_the_same_exceptions() -> None:
     code = "".join(path.read_text() for path in Path(__file__).with_name("sim").glob("*.py"))
     rows = [row.split("|") for row in TEXT.partition("| exception |")[2].partition("\n\n")[0].splitlines()[2:]]
     assert {row[1].strip() for row in rows} == set(re.findall(r'Exception "([a-z ]+)"', code))
-    limits = (Path(__file__).parents[2] / "docs/limits.md").read_text().partition("\n## ")[0]
-    assert not [row[3] for row in rows if row[3].strip() not in limits]
+    quotes = [re.fullmatch(r" \[(.+)\]\(\.\./(\S+)\) ", row[3]).groups() for row in rows if row[3].strip()]
+    assert not [words for words, page in quotes if words not in (Path(__file__).parents[2] / "docs" / page).read_text()]

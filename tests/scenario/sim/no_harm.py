@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
     from tests.scenario.sim.world import World
 
-# What docs/limits.md promises, in seconds
+# What the manual promises, in seconds
 PASSING = 59.0  # a fault that is shorter restarts no guest; the looks may miss a second of the minute
 SHUTDOWN, LOST_LAN = 1500.0, 180.0  # the time for migrations
 MEMORY = 600.0  # faults within this time add up

@@ -64,9 +64,8 @@ def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
     there = local.run.read(Run.QEMU.peer) or local.run.read(Run.KEPT_QEMU) or ""
     arrives = local.run.has(Run.INCOMING / name)
     silence = local.run.age(Run.SILENT / name) or 0.0
-    is_alarm_due = silence >= MAX_SILENCE and not local.run.has(Run.HALTED / name)
     try:
-        with qemu.connect(local.run.root, name, LAST_CHANCE if is_alarm_due else QMP_TIMEOUT) as qmp:
+        with qemu.connect(local.run.root, name, LAST_CHANCE if silence >= MAX_SILENCE else QMP_TIMEOUT) as qmp:
             state = re.sub(r"[^a-z-]", "?", str(qmp.execute("query-status").get("status", "")))[:20]
             refused = virtio_queues.refuses(there) and virtio_queues.too_long(qmp)
     except Failure:

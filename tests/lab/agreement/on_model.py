@@ -59,6 +59,8 @@ class ModelNode(Node):
                     side.need().verify()
                     side.peer.need().peer_verifies(begins=True)
                 case ("net-options", option) if option.startswith("--verify-alg="):
+                    if side.need().conn is Conn.STANDALONE:
+                        raise Refused(10, "it has no net options")
                     name = option.partition("=")[2]
                     for each in (side, side.peer) if name else (side,):
                         each.need().set_verify_alg(name)

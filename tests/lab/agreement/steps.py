@@ -200,11 +200,13 @@ class Pair(ABC):
             case "forget":
                 node.has_algorithm = False
                 return drbd.verify_alg(node, node.name, "").status
+            case "takeover":
+                return node.promote(4, force=False) or drbd.renew_identifier(node, node.name).status
             case "migrate":
                 drbd.two_primaries(node, node.name, True)
                 return node.promote(answer, force=False)
         calls = {"secondary": drbd.secondary, "leave": drbd.disconnect_from_primary, "connect": drbd.connect,
-                 "down": drbd.down, "renew": drbd.renew_identifier}
+                 "down": drbd.down}
         return calls[verb](node, node.name).status
 
     def _writers(self) -> list[Node]:
@@ -265,7 +267,7 @@ def _weights(node: Node) -> dict[str, float]:
         ("migrate", 1, state.peer_role == "Primary"),
         ("outdate", 0.2 if state.connected else 1.5, not node.ahead),
         ("discard", 2, stands_alone),
-        ("renew", 2, node.ahead and state.disk in GOOD_DISK and state.peer_disk == "DUnknown"),
+        ("takeover", 2, node.ahead and state.disk in GOOD_DISK and state.peer_disk == "DUnknown"),
         ("down", 0.2, True),
     ]
     rows = always + (primary if state.primary else secondary)

@@ -22,25 +22,29 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     if alone and not mark_ahead(call, local, vm):
         call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
         return Exit.AGAIN
-    if alone and not fresh:
-        lock_out_old_instance(call, local, vm)
+    was_served = alone and not fresh and takes_over_served_guest(*state_files.facts_of(local, vm))
+    keeps_identifier = was_served and drbd.has_diverged(call.runner, vm.name)
     ended = promote_alone(call, local, vm) if alone else drbd.primary(call.runner, vm.name)
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
         call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
+    elif keeps_identifier:
+        lock_out_old_instance(call, vm.name)
     if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
         # a definite refusal: nothing was written, so this copy is not ahead
         clear_ahead(call, local, vm.name)
     return ended.status
 
 
-def lock_out_old_instance(call: Call, local: LocalNode, vm: Vm) -> None:
-    """An error does not keep the guest down: while it runs here, DRBD refuses a second primary anyway."""
-    if takes_over_served_guest(state_files.facts_of(local, vm)[1]) and drbd.has_diverged(call.runner, vm.name):
-        try:
-            drbd.renew_identifier(call.runner, vm.name).checked(f"{vm.name}: drbdadm new-current-uuid")
-        except Failure as failure:
-            call.warn(str(failure))
+def lock_out_old_instance(call: Call, name: str) -> None:
+    """Call it once, after the promotion: with a third new identifier, DRBD takes the copies for unrelated.
+
+    An error does not keep the guest down. While it runs here, DRBD refuses a second primary anyway.
+    """
+    try:
+        drbd.renew_identifier(call.runner, name).checked(f"{name}: drbdadm new-current-uuid")
+    except Failure as failure:
+        call.warn(str(failure))
 
 
 def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:

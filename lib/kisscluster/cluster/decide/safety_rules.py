@@ -166,12 +166,13 @@ def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     return report_is_current and vm.peer.ahead and not vm.me.ahead
 
 
-def takes_over_served_guest(vm: VmFacts) -> bool:
-    """True if the silent peer ran the guest on this copy. DRBD would let that old instance reconnect and write."""
+def takes_over_served_guest(node: NodeFacts, vm: VmFacts) -> bool:
+    """True if the peer may have run the guest on this copy. DRBD would let that old instance reconnect and write."""
     drbd = vm.me.drbd
     was_never_alone = drbd is not None and drbd.peer_disk == "DUnknown"
-    ran_without_disk = vm.last_report.running and vm.last_report.disk not in GOOD_DISK
-    return vm.me.ahead and was_never_alone and ran_without_disk and not vm.split_brain
+    # Only a report since the disconnect counts, so a silent peer's disk is usually unknown
+    may_run_without_disk = (vm.peer.running or not node.alive) and vm.last_report.disk not in GOOD_DISK
+    return vm.me.ahead and was_never_alone and may_run_without_disk and not vm.split_brain
 
 
 def is_incomplete(vm: VmFacts) -> bool:

@@ -203,9 +203,9 @@ def marked(world: str) -> list[Any]:
 
     Those with the same configuration follow each other, because a change takes time.
     """
-    mark = pytest.mark
+    mark, own = pytest.mark, [scenario for scenario in load_all() if scenario.laboratory == world]
     return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.is_main else mark.rare)
-            for scenario in sorted(load_all(world), key=lambda scenario: scenario.setup) if scenario.laboratory == world]
+            for scenario in sorted(own, key=lambda scenario: scenario.setup)]
 
 
 # Before the first step

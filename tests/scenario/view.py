@@ -198,7 +198,8 @@ class View:
 
     def _decides(self, words: tuple[str, ...], cheap: bool) -> bool:
         was_hung = any(node == words[0] for _, node in self.woken)  # its file is old until the next tick
-        look = self.look(words[0], status=(was_hung or not cheap) and self.world.asks)
+        may_be_unwritten = words[1] == "hold" and not cheap  # as with a full /run, or without a heartbeat
+        look = self.look(words[0], status=may_be_unwritten or ((was_hung or not cheap) and self.world.asks))
         return look is not None and look.decision == words[1]
 
     def _sees(self, words: tuple[str, ...], _cheap: bool) -> bool:

@@ -13,12 +13,12 @@ HEAD = r""".TH KISSCLUSTER-TROUBLE 7 {date} KISScluster
 .ad l
 .SH NAME
 kisscluster-trouble \- each problem that kc-status shows, and what to do
-.SH DESCRIPTION"""
+.SH DESCRIPTION
+The pages that end in .md are in /usr/share/doc/kisscluster.
+To jump to a topic such as [state], type \fB/\(ha\ \ \ .state\fR and Enter."""
 FOOT = """.SH SEE ALSO
 .BR kc\\-status (8),
-.BR kisscluster (7)
-.PP
-The files that end in .md are in /usr/share/doc/kisscluster."""
+.BR kisscluster (7)"""
 # groff would print other characters for these, which a shell does not understand
 ESCAPES = str.maketrans({"\\": r"\e", "-": r"\-", "'": r"\(aq", '"': r"\(dq", "^": r"\(ha", "~": r"\(ti"})
 
@@ -26,7 +26,8 @@ ESCAPES = str.maketrans({"\\": r"\e", "-": r"\-", "'": r"\(aq", '"': r"\(dq", "^
 def link(found: re.Match[str]) -> str:
     words, page, anchor = found.groups()
     if page:
-        return words if words == page else f"{words} ({page})"
+        place = f"{page}#{anchor}" if anchor else page
+        return place if words == page else f"{words} ({place})"
     if words == anchor:
         return f"[{anchor}]"
     return f"{words} (see {anchor.replace('-', ' ').upper()})" if "-" in anchor else f"{words} [{anchor}]"

@@ -59,7 +59,7 @@ SUMMARY = {
     "the storage link fails": "guests stay where they are; writes freeze for about two seconds",
     "a firewall, a lost address or a wrong route separates the nodes":
         "guests stay where they are; kc-status names the affected network",
-    "the switch or the ping address fails": "guests stay where they are",
+    "the switch or the ping address fails": "guests stay where they are; no failover is possible until it is back",
     "a node loses all networks":
         "its guests freeze there and boot on the peer; the node resets itself when it hears the peer again",
     "a node wakes from a long hang": "its guests already run on the peer, so it resets itself; no write is lost",
@@ -85,8 +85,8 @@ SHORT = f"""\
 The times apply without [fencing](fencing.md). kc-status shows each problem ([trouble.md](trouble.md)), and kc-notify
 reports those that last or keep returning ([monitoring.md](monitoring.md)).
 
-The tables below are generated from {{listed}} scenarios. CI plays them in a simulator, and `make worlds` on the kernel's DRBD.
-In the source tree, `make scenarios-page` lists all {{count}} scenarios.
+The tables below are generated from {{listed}} scenarios. CI plays them in a simulator, and `make worlds` on the
+kernel's DRBD. In the source tree, `make scenarios-page` lists all {{count}} scenarios.
 
 {FIGURES}"""
 WHOLE = f"""\

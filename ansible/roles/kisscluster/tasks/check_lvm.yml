@@ -66,7 +66,7 @@
       The disks for the guests have sectors of different sizes:
       {% for node in kisscluster_installed %}{{ kisscluster_sizes[loop.index0] | unique | join(' and ') }} bytes on {{ node }}{{
       ', ' if not loop.last else '.' }}{% endfor %} DRBD's copies could then differ unnoticed. Use disks with the same size, or
-      reformat one: see "sectors" in docs/trouble.md.
+      reformat one: see "sectors" in kisscluster-trouble(7).
     quiet: true
   vars:
     kisscluster_sizes: >-

@@ -26,7 +26,7 @@ def test_first_and_last_block_of_a_huge_guest_are_reported_within_a_month_and_ea
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("backup_hours", "days"), [(3, 31), pytest.param(6, 35, marks=pytest.mark.by_name)])
+@pytest.mark.parametrize(("backup_hours", "days"), [(3, 31), pytest.param(6, 35, marks=pytest.mark.rare)])
 def test_every_block_of_2_tb_is_compared_about_once_a_month_between_two_daily_backups(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, backup_hours: int, days: int) -> None:
     sizes = {"web1": 1500 * GB, "web3": 400 * GB, "web4": 100 * GB}

@@ -252,13 +252,15 @@ class Deadlines:
     # Giving up
 
     def _can_be_given(self, node: str, vm: str) -> bool:
-        """Both copies good, its peer well and with a LAN, or not both without one since the same moment."""
+        """The peer's copy is good and connected. The peer is well and has a LAN, or has lost it at another moment."""
         world = self.world
         states = [side.drbd() for side in world.mirrors[vm].sides.values()]
         peer = world.machines[node].peer
         has_lan = world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
         takes = self._decides(peer) and has_lan and not world.truth.is_known_to_hang(peer)
-        return all(drbd and drbd.even for drbd in states) and takes and not self._together()
+        own = world.mirrors[vm].sides[node].drbd()
+        has_copy = all(drbd and drbd.even for drbd in states) or bool(own and own.uses_peers_copy)
+        return has_copy and takes and not self._together()
 
     def _together(self) -> bool:
         """Did both lose their LAN in the same moment? Then nothing is gained by moving."""

@@ -1,4 +1,4 @@
-"""Every scenario that can run in the container pair; several pairs at once, since each one mostly waits."""
+"""The scenarios that only containers can play. Several pairs run at once, since each one mostly waits."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 from tests.scenario import language, real
 
+pytestmark = pytest.mark.rare
 PAIRS = 3
 Outcome = tuple[BaseException | None, str]
 

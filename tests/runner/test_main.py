@@ -79,7 +79,7 @@ def test_last_lines_of_a_run_show_the_values_of_an_assert_that_failed_in_a_helpe
 ])
 def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
         next_one: str, running: list[str], begins: bool) -> None:
-    first, *others = (worlds.Recorded(f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
+    first, *others = (worlds.Recorded("worlds", f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
     assert runner.has_room(first, list(others), 2) == begins
 
 

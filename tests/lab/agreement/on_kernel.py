@@ -6,10 +6,14 @@ import fcntl
 import json
 import mmap
 import os
+import signal
 import socket
 import struct
 import subprocess
+import sys
+import termios
 import time
+import traceback
 from pathlib import Path
 from random import Random
 from threading import Thread
@@ -25,6 +29,8 @@ SIZE, SECTOR, SUPERBLOCK = 1 << 20, 512, 4096  # bytes
 NOTICE, MOMENT = 4.0, 0.2  # seconds. They pass at once while the machine is idle
 STALLED = "1k"  # DRBD rounds this rate down to no block at all
 SEEKING = "Unconnected WFReportParams NetworkFailure BrokenPipe ProtocolError Timeout TearDown".split()
+STEP_TIMEOUT = 600  # seconds
+STUCK = f"Diskless/Diskless r write={WAITS}"
 SIOCSIFFLAGS = 0x8914
 
 
@@ -238,6 +244,13 @@ class KernelPair(Pair):
             node.mend_disk(empty=False)
 
 
+def give_up(error: BaseException) -> None:
+    """Reset the machine. This process cannot end while DRBD holds one of its writes."""
+    traceback.print_exception(error)
+    termios.tcdrain(sys.stderr)
+    Path("/proc/sysrq-trigger").write_text("b")
+
+
 def main() -> None:
     """The file `wanted` lists the sequences: the volumes of each, its seed, and its steps. An empty step is drawn."""
     def serve_handlers() -> None:
@@ -246,6 +259,8 @@ def main() -> None:
                 handler, what, pid = line.split()  # r0 or minor-2
                 pair.nodes[int(what[-1]) % 2].handle(handler, int(pid))
 
+    sys.excepthook = lambda _kind, error, _trace: give_up(error)
+    signal.signal(signal.SIGALRM, lambda *_: give_up(TimeoutError("the step does not end")))
     Thread(target=serve_handlers, daemon=True).start()
     log, disks = kernel.Log(), {}
     for volumes, seed, steps in json.loads(Path("wanted").read_text()):
@@ -258,8 +273,10 @@ def main() -> None:
         pair.begin()
         log.read()
         for given in steps:
+            signal.alarm(STEP_TIMEOUT)
             print("STEP", json.dumps([seed, step := given or pair.draw(rng)]), flush=True)
-            print("SEEN", json.dumps([seed, pair.play(step), log.read() if given else ""]), flush=True)
+            print("SEEN", json.dumps([seed, seen := pair.play(step), log.read() if given else ""]), flush=True)
+            assert not any(STUCK in line for line in seen), "only a reset ends that write"
         pair.close()
 
 

@@ -31,6 +31,7 @@ class ModelNode(Node):
         super().__init__("r")
         self.side, self.labels, self.clock, self.life = side, labels, side.mirror.clock, clock.Life()
         self.waiting: list[Callable[[int], object]] = []
+        self.is_failing = False  # a write would now be the first to meet the disk's error
 
     def do(self, *argv: str) -> Completed:
         results: list[Completed] = []
@@ -59,8 +60,6 @@ class ModelNode(Node):
                     side.need().verify()
                     side.peer.need().peer_verifies(begins=True)
                 case ("net-options", option) if option.startswith("--verify-alg="):
-                    if side.need().conn is Conn.STANDALONE:
-                        raise Refused(10, "it has no net options")
                     name = option.partition("=")[2]
                     for each in (side, side.peer) if name else (side,):
                         each.need().set_verify_alg(name)
@@ -85,10 +84,13 @@ class ModelNode(Node):
             if state.frozen:
                 self.side.waiting.append(begin)
                 return
+            if meets_error and state.epoch != epoch and not state.has_disk and not state.peer_disk:
+                return  # the kernel forgets it (docs/dev/drbd.md, "A failed disk")
             self.labels[len(self.side.mirror.history.parents) + 1] = number
             self.side.write(done)
         state = self.side.need()
         state.opens += 1
+        meets_error, epoch = self.is_failing, state.epoch
         begin()
 
     def handle(self, handler: str, done: Callable[[int], object]) -> None:
@@ -112,12 +114,15 @@ class ModelNode(Node):
         self.waiting.clear()
 
     def break_disk(self) -> None:
-        self.side.broken = True
-        is_source = self.side.state is not None and self.side.state.conn is Conn.SOURCE
+        self.side.broken, state = True, self.side.state
+        writes_alone = state is not None and state.has_disk and not (state.frozen or state.replicating)
+        is_source = state is not None and state.conn is Conn.SOURCE
         if not (is_source and self.side.mirror.toss()):  # or the resync's target still confirms the next write
             self.notice_broken_disk()
+        self.is_failing = writes_alone
 
     def notice_broken_disk(self) -> None:
+        self.is_failing = False
         with suppress(Refused):
             self.side.fail()
 
@@ -159,11 +164,11 @@ class Difference(NamedTuple):
     model: list[str]
 
 
-def _is_alike(seen: str, model: str, several: bool) -> bool:
+def _is_alike(seen: str, model: str, several: bool, had_error: bool) -> bool:
     """With several volumes, the kernel calls more handlers, and may remember the peer's disk for only one."""
     if several:
         seen = " ".join(word for word in seen.split() if word not in HANDLERS - {"split-brain", *model.split()})
-        if "/Unknown" in seen:  # a write that has reached only some volumes counts as missing
+        if had_error and "/Unknown" in seen:  # a write that has reached only some volumes counts as missing
             seen = re.sub(r"(\d+)\+(\d+)", lambda found: min(found.groups(), key=int), seen)
         model = re.sub(r"(/Unknown \w+)/\w+", r"\1/*", model)
     return fnmatchcase(seen, model)
@@ -174,7 +179,8 @@ def _play(pair: ModelPair, trace: Trace) -> Difference | None:
         model = pair.play(step)
         if any(side.state and side.state.oops for side in pair.mirror.sides.values()):
             model = [OOPS]
-        if not all(_is_alike(*both, pair.several) for both in zip(seen, model, strict=False)):
+        had_error = any(earlier.startswith("fail") for earlier in trace.steps[:index + 1])
+        if not all(_is_alike(*both, pair.several, had_error) for both in zip(seen, model, strict=False)):
             return Difference(index, model)
     return None
 

@@ -401,12 +401,10 @@ class Device:
 
     def set_verify_alg(self, name: str) -> None:
         """As net-options does; the peer takes any but an empty one [receive_SyncParam]."""
-        if self.state.conn is Conn.STANDALONE:
-            raise Refused(10, "Failure: (160) no network configured")
-        if name != self.state.options.verify_alg:
-            self.state.set_verify_alg(name)
-            if name:
-                self._send({"is": "alg", "name": name})
+        is_new = name != self.state.options.verify_alg
+        self.state.set_verify_alg(name)
+        if name and is_new:
+            self._send({"is": "alg", "name": name})
 
     def skip_sync(self) -> None:
         """Declare both copies good."""

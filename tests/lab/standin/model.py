@@ -400,6 +400,8 @@ class Resource:
 
     def set_verify_alg(self, name: str) -> None:
         """By net-options [drbd_adm_net_opts]."""
+        if self.conn is Conn.STANDALONE:
+            raise Refused(10, "Failure: (160) no network configured")
         if self.conn in VERIFYING and name != self.options.verify_alg:
             raise Refused(10, "Failure: (149) Can not change verify-alg while online verify runs")
         self.options = replace(self.options, verify_alg=name)

@@ -115,6 +115,13 @@ class Guest:
             self.clock.after(STEP, self.machine.life, self._send, self.link)
         else:
             self.clock.after(world.pace.memory * self._narrow(), self.machine.life, self._all_but_the_last, self.link)
+            if self._narrow() > 1:
+                self._watch(self.link)
+
+    def _watch(self, link: object) -> None:
+        """A sender notices a closed connection at once, also in a long transfer."""
+        if self._linked(link, self._watch):
+            self.clock.after(STEP, self.machine.life, self._watch, link)
 
     def wrote_variables(self) -> bool:
         """QMP: since the watch began."""

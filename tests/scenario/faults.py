@@ -1,4 +1,4 @@
-"""The verbs of a scenario, on containers and virtual machines."""
+"""The verbs of a scenario, on the virtual pair."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from typing import cast
 from tests.lab.net import Direction
 from tests.lab.pair import NETWORKS, NODES, PRODUCTION, STORAGE, Network, wait
 from tests.lab.progress import LabError
-from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Step
 from tests.scenario.view import SILENT, View
 
@@ -92,7 +91,7 @@ class Faults:
 
     def _panic(self, node: str) -> None:
         self.view.expected[node] += 1
-        command = "setsid sh -c 'sleep 0.1; echo c > ${KC_SYSRQ:-/proc/sysrq-trigger}' < /dev/null > /dev/null 2>&1 &"
+        command = "setsid sh -c 'sleep 0.1; echo c > /proc/sysrq-trigger' < /dev/null > /dev/null 2>&1 &"
         self.pair.run(node, command)
 
     def _hang(self, node: str) -> None:
@@ -110,7 +109,7 @@ class Faults:
         self.view.expected[node] += 1
         with contextlib.suppress(subprocess.SubprocessError):
             self.pair.run(node, "systemctl reboot --no-block", check=False)
-        bound = self.view.world.bound(APPEARS)
+        bound = self.view.timing.bound(APPEARS)
         wait(lambda: self._leaves(node, look.boot), bound, f"{node} begins to shut down", 0.2)
 
     def _leaves(self, node: str, boot: str) -> bool:
@@ -185,10 +184,10 @@ class Faults:
             **{name: f"pid=$(systemctl show -P {which} {name}@{vm}) && test \"$pid\" != 0 && kill -{SIGNALS[verb]} $pid"
                for name, which in (("kc-migrate", "MainPID"), ("kc-promote", "ControlPID"))},
             "kc-fence-peer": HANDLER.format(vm=vm, signal=SIGNALS[verb])}
-        if node in self.view.hung and isinstance(self.pair, VirtualPair):
+        if node in self.view.hung:
             self.pair.machines[node].queue(commands[process])
             return
-        bound = self.view.world.bound(APPEARS)
+        bound = self.view.timing.bound(APPEARS)
         wait(self._runs(node, commands[process]), bound, f"{process} {vm} runs on {node}", 0.05)
 
     def _runs(self, node: str, command: str) -> Callable[[], bool]:
@@ -207,7 +206,6 @@ class Faults:
 
     def _hang_disk(self, node: str, vm: str) -> None:
         """Until `wake disk`, or until the node resets itself and with it its controller."""
-        assert isinstance(self.pair, VirtualPair)
         self.pair.hang_disks(node, vm, True)
         if not vm:
             self.view.hung.add(node)  # no program starts there
@@ -218,10 +216,9 @@ class Faults:
         while node in self.hanging:
             if self.pair.boots(node) > boots:
                 self._wake_disk(node)
-            time.sleep(self.view.world.poll)
+            time.sleep(self.view.timing.poll)
 
     def _wake_disk(self, node: str) -> None:
-        assert isinstance(self.pair, VirtualPair)
         self.hanging.discard(node)
         self.view.hung.discard(node)
         if self.pair.is_on(node):
@@ -236,8 +233,6 @@ class Faults:
         self.full.discard(node)
 
     def _clock(self, node: str, seconds: str) -> None:
-        if self.view.world.name == "container":
-            raise LabError("a container's clock is its host's: add `not in container:` to the scenario")
         self.pair.run(node, f"date -s @$(($(date +%s) {seconds[0]} {seconds[1:]}))")
 
     # People

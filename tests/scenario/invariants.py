@@ -1,4 +1,4 @@
-"""What must be true in every scenario of the real worlds, whatever happens in it."""
+"""What must be true in every scenario on the virtual pair, whatever happens in it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from tests.lab.pair import NODES, VMS, Pair, command_seconds, longest_pause, wait
-from tests.lab.virtual import VirtualPair
+from tests.lab.pair import NODES, VMS, Pair, command_seconds, wait
 from tests.scenario.language import Scenario
 from tests.scenario.view import Look, View
 
@@ -23,7 +22,6 @@ STARTS = 3  # a handler, what it waits for from the peer, and what runs beside i
 MARK = "== journal"
 FAILED = "systemctl --failed --plain --no-legend"
 TICK = 15.0  # seconds in which every command has run again
-SILENT = 6.0  # and with the time that DRBD takes to notice, where commands are quick
 ACCEPTS_LOSS = ("--force", "--discard-my-data", "kisscluster/ahead/", "kc-resolve")
 
 
@@ -109,18 +107,17 @@ class Invariants:
         for node, (failed, _) in logs.items():
             if failed and not all(look.code for look in looks):
                 # what failed for a reason that is over is well again with the next tick
-                wait(partial(self._is_well, node), TICK * self.view.world.slower,
+                wait(partial(self._is_well, node), TICK * self.view.timing.slower,
                      f"{node}: kc-status is content with {failed}")
             for vm in VMS:
                 if not self.data_given_up:
                     self._has_all_writes(vm, [node])
-        if isinstance(self.pair, VirtualPair):
-            for vm in VMS:
-                wait(partial(self.pair.has_equal_copies, vm), TICK, f"both copies of each volume of {vm} are equal")
+        for vm in VMS:
+            wait(partial(self.pair.has_equal_copies, vm), TICK, f"both copies of each volume of {vm} are equal")
 
     def _no_split_brain(self, node: str, look: Look | None, journal: str) -> None:
         if self.scenario.header["survived"] != "no" and not self.data_given_up:
-            marks = [mark for mark in look.marks if mark.startswith("split-brain/") and "*" not in mark] if look else []
+            marks = [mark for mark in look.marks if mark.startswith("split-brain/")] if look else []
             assert not marks and "Split-Brain" not in journal, f"{node}: split brain {marks}"
 
     def _only_overtaken_nodes_reset(self, node: str, journal: str) -> None:
@@ -132,12 +129,9 @@ class Invariants:
         """Only the storage link had a fault, so the peer yields at once."""
         longest = max([*freezes(journal, FREEZE, "0"), *freezes(journal, HANDLER, "its writes are frozen")],
                       default=0.0)
-        silent = max(longest_pause(self.view.dots(vm, self.started), self.started) for vm in VMS)
-        is_native = self.view.world.name == "container"
-        if longest > PROMISED or (is_native and silent > SILENT):
+        if longest > PROMISED:
             more = STARTS * max(command_seconds(self.pair, node), *handler_starts(journal), 0.0)
             assert longest <= PROMISED + more, f"{node}: frozen for {longest:.1f} s, allowed {PROMISED + more:.1f}"
-            assert not is_native or silent <= SILENT + more, f"silent for {silent:.1f} s, allowed {SILENT + more:.1f}"
 
 
 def freezes(journal: str, pattern: re.Pattern[str], begin: str) -> list[float]:

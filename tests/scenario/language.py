@@ -10,7 +10,7 @@ from pathlib import Path
 from kisscluster.cluster.decide.quorum import FACTS
 
 FOLDER = Path(__file__).parent.parent / "scenarios"
-WORLDS = ("simulator", "container", "virtual")
+WORLDS = ("simulator", "virtual")
 NODES, NETWORKS, VMS = ("node1", "node2"), ("production", "storage"), ("web1", "web2")
 SETUP = ("config", "vm web1", "vm web2", "vm web3", "fence", "begins", "hardware")
 HEADER = ("title", "group", "happens", "admin", "survived", "daily", "listed", *SETUP)
@@ -173,13 +173,8 @@ class Scenario:
         return tuple(self.header.get(key, "") for key in SETUP)
 
     @property
-    def laboratory(self) -> str:
-        """The one in which it runs, or "". The kernel's comes first."""
-        return next((world for world in ("virtual", "container") if world in self.worlds), "")
-
-    @property
     def is_main(self) -> bool:
-        """`make worlds` plays it in its laboratory. `make rare` plays the others."""
+        """`make worlds` plays it on the virtual pair. `make rare` plays the others."""
         return "daily" in self.header or "listed" in self.header
 
     def settings(self, key: str) -> dict[str, str]:

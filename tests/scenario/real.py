@@ -1,4 +1,4 @@
-"""Run a scenario in a laboratory: real nodes, real faults, and what the design promises about them."""
+"""Run a scenario on the virtual pair: real nodes, real faults, and what the design promises about them."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ import pytest
 
 from tests.lab import setup
 from tests.lab.fence_device import COMMANDS, PowerStrip
-from tests.lab.pair import NODES, VMS, Pair, longest_pause, start_seconds
+from tests.lab.pair import NODES, VMS, longest_pause, start_seconds
 from tests.lab.virtual import VirtualPair
 from tests.scenario.faults import Faults
 from tests.scenario.invariants import Invariants
 from tests.scenario.language import Scenario, Step, load_all
 from tests.scenario.view import View
-from tests.scenario.worlds import WORLDS, World
 
 ON_ITS_WAY = 0.5  # seconds that a dot may take from a guest to us
 READY = 150.0
 STARTS = 20  # of commands, one after the other, between a fault and what is awaited; a boot has as many
+START_COST = 20  # a start on a node takes so many times as long as on this machine
 
 
 class Late(AssertionError):
@@ -46,7 +46,7 @@ class Watcher:
         self.steps.append((step, time.monotonic()))
 
     def _watch(self) -> None:
-        while not self._end.wait(self.view.world.every):
+        while not self._end.wait(self.view.timing.every):
             for step, since in list(self.steps):
                 if not exact(step):
                     self._look(step, since)
@@ -84,15 +84,15 @@ def check_dots(view: View, step: Step, since: float) -> None:
     assert not wrong, f"line {step.line}: {step}: a dot on {wrong[0].node} {wrong[0].time - since:.1f} s later"
     if step.verb != "never":
         pause = longest_pause(dots, since)
-        assert pause <= view.world.calm, f"line {step.line}: {step}: it paused for {pause:.1f} s"
+        assert pause <= view.timing.calm, f"line {step.line}: {step}: it paused for {pause:.1f} s"
 
 
 class Runner:
-    """One scenario in one world."""
+    """One scenario on one pair."""
 
-    def __init__(self, scenario: Scenario, pair: Pair, world: World) -> None:
-        self.scenario, self.pair, self.world = scenario, pair, world
-        self.view = View(pair, world)
+    def __init__(self, scenario: Scenario, pair: VirtualPair) -> None:
+        self.scenario, self.pair, self.view = scenario, pair, View(pair)
+        self.timing = self.view.timing
         self.faults = Faults(self.view)
         self.started = time.monotonic()
         self.timeline: list[str] = []
@@ -120,8 +120,7 @@ class Runner:
                 self._step(step, watcher, invariants)
             self._finish(watcher, invariants)
         except AssertionError as error:
-            raise type(error)("\n".join([str(error), f"{self.scenario.name} in the {self.world.name} world:",
-                                         *self.timeline])) from error
+            raise type(error)("\n".join([str(error), self.scenario.name, *self.timeline])) from error
         finally:
             watcher.close()
             self.faults.repair()
@@ -147,7 +146,7 @@ class Runner:
         self.note("end")
 
     def _wait(self, step: Step) -> None:
-        time.sleep(step.seconds * self.world.slower)
+        time.sleep(step.seconds * self.timing.slower)
 
     def _within(self, step: Step) -> None:
         assert step.condition
@@ -156,21 +155,21 @@ class Runner:
         def holds() -> bool:
             """A guest that has just frozen or died still has recent dots."""
             return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
-        self._until(holds, self.world.bound(step.seconds), f"line {step.line}: {step}")
+        self._until(holds, self.timing.bound(step.seconds), f"line {step.line}: {step}")
 
     def _for(self, step: Step) -> None:
-        """It may take a moment until a real world can be seen to be so; from then on it must stay so."""
+        """It may take a moment until the pair can be seen to be so; from then on it must stay so."""
         assert step.condition
         holds = partial(self.view.holds, step.condition)
         what = f"line {step.line}: {step}"
-        self._until(holds, self.world.bound(0), what)
+        self._until(holds, self.timing.bound(0), what)
         since, written = time.monotonic(), self._written(step)
-        while time.monotonic() < since + step.seconds * self.world.slower:
+        while time.monotonic() < since + step.seconds * self.timing.slower:
             if exact(step):
-                time.sleep(self.world.poll)
+                time.sleep(self.timing.poll)
                 check_dots(self.view, step, since)
             else:
-                time.sleep(self.world.poll)
+                time.sleep(self.timing.poll)
                 assert holds(), f"{what}: no more after {time.monotonic() - since:.1f} s"
                 assert self._written(step) == written, f"{what}: something was written below it"
 
@@ -189,21 +188,21 @@ class Runner:
                 if late:
                     raise Late(f"{what}: not within {bound:.1f} s")
                 # on a busy or slow machine
-                late, end = True, time.monotonic() + STARTS * self.world.start * start_seconds()
-            time.sleep(self.world.poll)
+                late, end = True, time.monotonic() + STARTS * START_COST * start_seconds()
+            time.sleep(self.timing.poll)
 
 
-def run(scenario: Scenario, pair: Pair, world: str) -> str:
+def run(scenario: Scenario, pair: VirtualPair) -> str:
     """Return the timeline. If a condition fails, the AssertionError holds the timeline."""
-    return Runner(scenario, pair, WORLDS[world].on(pair) if isinstance(pair, VirtualPair) else WORLDS[world]).run()
+    return Runner(scenario, pair).run()
 
 
-def marked(world: str) -> list[Any]:
-    """For pytest.mark.parametrize: the scenarios of that laboratory.
+def marked() -> list[Any]:
+    """For pytest.mark.parametrize: the scenarios that the virtual pair can play.
 
     Those with the same configuration follow each other, because a change takes time.
     """
-    mark, own = pytest.mark, [scenario for scenario in load_all() if scenario.laboratory == world]
+    mark, own = pytest.mark, load_all("virtual")
     return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.is_main else mark.rare)
             for scenario in sorted(own, key=lambda scenario: scenario.setup)]
 
@@ -211,20 +210,20 @@ def marked(world: str) -> list[Any]:
 # Before the first step
 
 
-def wanted_files(scenario: Scenario, world: World) -> dict[str, str]:
+def wanted_files(scenario: Scenario, pair: VirtualPair) -> dict[str, str]:
     """The configuration that a scenario asks for, by path."""
     fences = {node: COMMANDS[state].format(node=node) for node, state in scenario.fences().items()}
-    changes: dict[str, object] = {**world.settings, **scenario.settings("config")}
+    changes: dict[str, object] = {**setup.SLOW, **scenario.settings("config")}
     files = {setup.CONFIG: setup.kisscluster_conf(fences, **changes)}
     for vm in VMS:
-        settings: dict[str, object] = {**world.guests, **scenario.settings(f"vm {vm}")}
+        settings: dict[str, object] = {**pair.guests, **scenario.settings(f"vm {vm}")}
         files[f"/etc/kisscluster/vm/{vm}.conf"] = setup.vm_conf(vm, **settings)
     return files
 
 
-def prepare(scenario: Scenario, pair: Pair, view: View) -> None:
+def prepare(scenario: Scenario, pair: VirtualPair, view: View) -> None:
     """Write what differs from the pair as it is, and wait until both nodes go by it."""
-    files = wanted_files(scenario, view.world)
+    files = wanted_files(scenario, pair)
     changed = {path for node in NODES for path, text in files.items() if pair.read(node, path) != text}
     for node in NODES:
         for path in changed:
@@ -239,7 +238,7 @@ def prepare(scenario: Scenario, pair: Pair, view: View) -> None:
     view.look_at_both()
 
 
-def _await_config(pair: Pair, view: View) -> None:
+def _await_config(pair: VirtualPair, view: View) -> None:
     """Wait until both nodes report the same configuration, and are healthy. It may lack one fence command."""
     def same() -> bool:
         command = "cat /run/kisscluster/local/config /run/kisscluster/peer/local/config"
@@ -249,4 +248,4 @@ def _await_config(pair: Pair, view: View) -> None:
                 and all(look.sees("steady=yes,unbroken=yes") for look in looks)
                 and all(look.code == 0 or look.topics() == {"fences"} for look in looks))
 
-    pair.wait(same, READY * view.world.slower, "both nodes go by the scenario's configuration")
+    pair.wait(same, READY * view.timing.slower, "both nodes go by the scenario's configuration")

@@ -18,7 +18,7 @@ def test_the_failures_page_matches_the_scenarios() -> None:
 
 
 def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> None:
-    marks = {case.id: case.marks[0].name for case in real.marked("virtual")}
+    marks = {case.id: case.marks[0].name for case in real.marked()}
     rows = re.findall(r"(?m)^\| (.+?) \| (?:a model|the kernel).* \| (\d+) \|",
                       FAILURES_PAGE.with_name("limits.md").read_text())
     played = Counter(marks.values())

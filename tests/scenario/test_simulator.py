@@ -100,13 +100,6 @@ def test_scenario_parser_names_the_file_and_line_of_a_syntax_error() -> None:
         parse("x", text)
 
 
-def test_scenario_runs_on_containers_only_if_the_kernel_cannot_play_it() -> None:
-    text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\n"
-    assert parse("x", text).laboratory == "virtual"
-    assert parse("x", text + "not in virtual: x\n").laboratory == "container"
-    assert parse("x", text + "not in virtual: x\nnot in container: x\n").laboratory == ""
-
-
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in FACTS.items() for value in values])
 def test_each_what_if_fact_can_be_a_condition_of_a_scenario(name: str, value: str) -> None:
     """The facts of `kc-quorum --what-if`, by the same names."""

@@ -1,4 +1,4 @@
-"""Look at a pair of nodes: what a condition of a scenario means in the real worlds."""
+"""Look at a pair of nodes: what a condition of a scenario means on the virtual pair."""
 
 from __future__ import annotations
 
@@ -8,30 +8,19 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from tests.lab.pair import NODES, VMS, Dot, Pair, other
+from tests.lab.pair import NODES, VMS, Dot, other
 from tests.lab.progress import LabError
 from tests.lab.setup import MINOR_STEP
 from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Condition
-from tests.scenario.worlds import World
+from tests.scenario.timing import Timing
 
-# one look costs one process in the node: under tcg each further one takes a tenth of a second
-LOOK = """
-cat "${KC_PROC_DRBD:-/proc/drbd}"
-read -r line < /proc/sys/kernel/random/boot_id && echo "boot $line"
-cd /run/kisscluster || exit 0
-for name in links decision; do read -r line < $name && echo "$name $line"; done
-echo marks even/* yields/* claim/* pending/* local/leavin[g]
-echo moving $(grep -ls ^moving migration/*)
-cd /var/lib/kisscluster && echo marks ahead/* split-brain/*
-"""
-# The same as files, which a virtual node's agent reads without any process
+# A node's agent reads these files without any process
 RUN, VAR, BOOT_ID = "/run/kisscluster/", "/var/lib/kisscluster/", "/proc/sys/kernel/random/boot_id"
 MARKS = {f"{top}{folder}/{vm}": f"{folder}/{vm}" for vm in VMS
          for top, folders in ((RUN, "even yields claim pending"), (VAR, "ahead split-brain"))
          for folder in folders.split()} | {f"{RUN}local/leaving": "local/leaving"}
 FILES = ["/proc/drbd", BOOT_ID, f"{RUN}links", f"{RUN}decision", *MARKS, *(f"{RUN}migration/{vm}" for vm in VMS)]
-STATUS = "kc-status; echo status $?"
 DEVICE = re.compile(r"\s*(\d+): cs:(\w+) ro:(\w+)/(\w+) ds:(\w+)/(\w+) . ([rs])")
 RESYNCING = ("SyncSource", "SyncTarget", "Inconsistent")  # only these states may differ between a guest's volumes
 FOLDERS = {"even": "even", "yielded": "yields", "claimed": "claim", "pending": "pending", "ahead": "ahead"}
@@ -54,40 +43,20 @@ class Look:
     code: int | None = None
 
     @classmethod
-    def parse(cls, text: str) -> Look:
-        """From what LOOK and STATUS printed."""
-        look = cls()
-        minors = {facts.minor: vm for vm, facts in VMS.items()}
-        for line in text.splitlines():
-            word, _, rest = line.partition(" ")
-            if match := DEVICE.match(line):
-                look.disks.setdefault(minors[int(match[1]) % MINOR_STEP], []).append(match.groups()[1:])
-            elif word in ("boot", "links"):
-                setattr(look, word, rest)
-            elif word == "moving":
-                look.moving = {path.rpartition("/")[2] for path in rest.split()}
-            elif word == "marks":
-                look.marks |= set(rest.split())
-            elif word == "decision":
-                look.decision = rest.partition(" ")[0]
-            elif word == "status":
-                look.code = int(rest)
-            else:
-                look._take_status(line)
-        return look
-
-    @classmethod
     def of_files(cls, files: dict[str, str]) -> Look:
-        look = cls.parse(files.get("/proc/drbd", ""))
+        look, minors = cls(), {facts.minor: vm for vm, facts in VMS.items()}
+        for match in filter(None, map(DEVICE.match, files.get("/proc/drbd", "").splitlines())):
+            look.disks.setdefault(minors[int(match[1]) % MINOR_STEP], []).append(match.groups()[1:])
         look.boot, look.links = files.get(BOOT_ID, "").strip(), files.get(f"{RUN}links", "")
         look.decision = files.get(f"{RUN}decision", "").partition(" ")[0]
         look.marks = {mark for path, mark in MARKS.items() if path in files}
         look.moving = {vm for vm in VMS if files.get(f"{RUN}migration/{vm}", "").startswith("moving")}
         return look
 
-    def _take_status(self, line: str) -> None:
-        self.status += f"{line}\n"
-        if match := re.match(r"  decision  (\w+):", line):
+    def add_status(self, done: subprocess.CompletedProcess[str]) -> None:
+        """kc-status decides anew, so its decision replaces that of the file."""
+        self.status, self.code = done.stdout, done.returncode
+        if match := re.search(r"^  decision  (\w+):", self.status, re.M):
             self.decision = match[1]
 
     def topics(self) -> set[str]:
@@ -108,8 +77,8 @@ class Look:
 class View:
     """What can be seen of a pair during one scenario, and which nodes the scenario has hung or booted."""
 
-    def __init__(self, pair: Pair, world: World) -> None:
-        self.pair, self.world = pair, world
+    def __init__(self, pair: VirtualPair) -> None:
+        self.pair, self.timing = pair, Timing(pair.slower)
         self.hung: set[str] = set()
         self.woken: list[tuple[float, str]] = []
         self.expected = {node: pair.boots(node) for node in NODES}  # and what the scenario itself causes
@@ -121,11 +90,9 @@ class View:
         if node in self.hung or not self.pair.is_on(node):
             return None
         try:
-            if isinstance(self.pair, VirtualPair) and not status:
-                found = Look.of_files(self.pair.machines[node].files(FILES, self.world.patience) or {})
-            else:
-                command = LOOK + (STATUS if status else "")
-                found = Look.parse(self.pair.run(node, command, self.world.patience, check=False).stdout)
+            found = Look.of_files(self.pair.machines[node].files(FILES, self.timing.patience) or {})
+            if status and found.boot:
+                found.add_status(self.pair.run(node, "kc-status", self.timing.patience, check=False))
         except SILENT:
             return None
         return found if found.boot else None
@@ -159,7 +126,7 @@ class View:
 
     def running(self, vm: str) -> set[str]:
         """The nodes on which the guest printed lately, unless the other node began after it had ended."""
-        recent = self.dots(vm, time.monotonic() - self.world.window)
+        recent = self.dots(vm, time.monotonic() - self.timing.window)
         first = {node: min((dot.time for dot in recent if dot.node == node), default=0.0) for node in NODES}
         return {dot.node for dot in recent if dot.time >= first[other(dot.node)]}
 
@@ -197,9 +164,8 @@ class View:
         return look is not None and f"{FOLDERS[mark]}/{vm}" in look.marks
 
     def _decides(self, words: tuple[str, ...], cheap: bool) -> bool:
-        was_hung = any(node == words[0] for _, node in self.woken)  # its file is old until the next tick
         may_be_unwritten = words[1] == "hold" and not cheap  # as with a full /run, or without a heartbeat
-        look = self.look(words[0], status=may_be_unwritten or ((was_hung or not cheap) and self.world.asks))
+        look = self.look(words[0], status=may_be_unwritten)
         return look is not None and look.decision == words[1]
 
     def _sees(self, words: tuple[str, ...], _cheap: bool) -> bool:

@@ -52,7 +52,7 @@ CASES = [(state, fault) for state in STATES for fault in FAULTS if state != "fai
 def play(tmp_path):
     def run(pair, steps):
         (file := tmp_path / "volumes.scenario").write_text(HEAD + steps)
-        print(real.run(language.load(file), pair, "virtual"))
+        print(real.run(language.load(file), pair))
     return run
 
 

@@ -11,7 +11,8 @@ from tests.lab.progress import report_progress
 from tests.lab.virtual import SEVERAL, VirtualPair, clock_factor
 
 # A node counts its peer's deaths, its guests' starts and its alarms. They must not add up over several tests.
-FORGET = """cd /run/kisscluster; rm -f series/*; systemctl reset-failed
+# A series keeps its counter's last value. Without that, it would count all earlier gaps again.
+FORGET = """cd /run/kisscluster; sed -i 's/ [0-9]* / 0 /' series/*; systemctl reset-failed
 for flag in local/*fails; do
     if read -r _ counter _ < $flag; then echo no $((counter + 1)) | tee $flag /var/lib/kisscluster/words/${flag#*/}; fi
 done"""

@@ -168,7 +168,7 @@ def _is_alike(seen: str, model: str, several: bool, had_error: bool) -> bool:
     """With several volumes, the kernel calls more handlers, and may remember the peer's disk for only one."""
     if several:
         seen = " ".join(word for word in seen.split() if word not in HANDLERS - {"split-brain", *model.split()})
-        if had_error and "/Unknown" in seen:  # a write that has reached only some volumes counts as missing
+        if had_error and "/UpToDate" not in seen:  # until a resync, a write on only some volumes counts as missing
             seen = re.sub(r"(\d+)\+(\d+)", lambda found: min(found.groups(), key=int), seen)
         model = re.sub(r"(/Unknown \w+)/\w+", r"\1/*", model)
     return fnmatchcase(seen, model)

@@ -244,8 +244,9 @@ class VirtualPair:
         self._set_errors(node, vm, failed)
         if attaches:
             create = f"drbdadm create-md --force {vm} && " if empty else ""
-            self.run(node, f"vgchange --activate y vg0 && lvchange --refresh /dev/vg0/{vm}* && "
-                     f"flock /run/kisscluster/lock/{vm} sh -c '{create}drbdadm adjust {vm}'", BOOT)
+            # All under the lock: kc-adjust could attach the disk first, and a second attach then fails
+            self.run(node, f"flock /run/kisscluster/lock/{vm} sh -c 'vgchange --activate y vg0 && "
+                     f"lvchange --refresh /dev/vg0/{vm}* && {create}drbdadm adjust {vm}'", BOOT)
             self.wait(lambda: "Negotiating" not in self.read(node, "/proc/drbd"), BOOT, "all volumes are attached")
 
     def install_empty_disks(self, node: str) -> None:

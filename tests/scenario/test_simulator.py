@@ -18,6 +18,7 @@ from tests.scenario.sim.forks import apart
 from tests.scenario.sim.play import Failed, Play, healthy_pair, seen, shared_pair
 from tests.scenario.sim.trial import Found
 from tests.scenario.timeline import timeline
+from tests.scenario.view import View
 
 
 def case(scenario: Scenario):
@@ -77,6 +78,12 @@ def test_search_draws_every_verb_of_the_language() -> None:
     rng = random.Random(1)
     lines = {step.line for _ in range(1000) for step in episodes.with_boots(rng, episodes.draw(rng))}
     assert {parse_step(line).verb for line in lines} == set(FAULTS)
+
+
+def test_virtual_pair_can_see_each_condition_of_its_scenarios() -> None:
+    unknown = [f"{scenario.name}: {step}" for scenario in load_all("virtual") for step in scenario.steps
+               if step.condition and not hasattr(View, f"_{step.condition.kind}")]
+    assert not unknown
 
 
 def test_every_scenario_file_has_steps() -> None:

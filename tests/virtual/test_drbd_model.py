@@ -1,7 +1,10 @@
 """The model of DRBD agrees with the kernel. docs/dev/drbd-model.md describes the steps."""
 
+from argparse import ArgumentTypeError
+
 import pytest
 
+from tests.lab.agreement.__main__ import sequence
 from tests.lab.agreement.on_model import report
 from tests.lab.agreement.recording import Trace, drawn, record
 from tests.lab.standin import handshake, model
@@ -50,6 +53,22 @@ def test_model_agrees_on_the_sample(sample):
 def test_sample_finds_a_planted_error(sample, monkeypatch, error):
     monkeypatch.setattr(*PLANTED[error])
     assert differences(sample)
+
+
+@pytest.mark.long
+def test_typed_sequence_is_read_as_meant_or_refused():
+    assert sequence("crash 1  writing;boot 1; ") == ["crash 1 writing", "boot 1"]
+    for text in ("crash node1", "crash 2", "cut writting", "answer 0", "cut mend", ""):
+        with pytest.raises(ArgumentTypeError, match="expected a step"):
+            sequence(text)
+
+
+@pytest.mark.hours
+def test_model_predicts_the_write_that_never_ends_and_the_next_sequence_still_runs():
+    stuck, following = record([Trace(0, 1, sequence("fail 1; cut; answer 0 7; fail 0 writing; mend; crash 0")),
+                               Trace(1, 1, ["write 0"])])
+    assert (stuck.steps[-1], len(following.seen)) == ("mend", 1)
+    assert not (found := differences([stuck, following])), found
 
 
 @pytest.mark.hours

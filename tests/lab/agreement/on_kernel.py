@@ -248,7 +248,7 @@ def give_up(error: BaseException) -> None:
     """Reset the machine. This process cannot end while DRBD holds one of its writes."""
     traceback.print_exception(error)
     termios.tcdrain(sys.stderr)
-    Path("/proc/sysrq-trigger").write_text("b")
+    Path("sysrq").write_text("b")  # only the counted machine has that link
 
 
 def main() -> None:

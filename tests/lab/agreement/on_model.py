@@ -164,23 +164,25 @@ class Difference(NamedTuple):
     model: list[str]
 
 
-def _is_alike(seen: str, model: str, several: bool, had_error: bool) -> bool:
+def _is_alike(seen: str, model: str, had_error: bool, several: bool) -> bool:
     """With several volumes, the kernel calls more handlers, and may remember the peer's disk for only one."""
     if several:
         seen = " ".join(word for word in seen.split() if word not in HANDLERS - {"split-brain", *model.split()})
-        if had_error and "/UpToDate" not in seen:  # until a resync, a write on only some volumes counts as missing
+        if had_error:  # until a resync, a write on only some volumes counts as missing
             seen = re.sub(r"(\d+)\+(\d+)", lambda found: min(found.groups(), key=int), seen)
         model = re.sub(r"(/Unknown \w+)/\w+", r"\1/*", model)
     return fnmatchcase(seen, model)
 
 
 def _play(pair: ModelPair, trace: Trace) -> Difference | None:
+    had_error = [False, False]  # each node's disk, since the copies were last equal
     for index, (step, seen) in enumerate(zip(trace.steps, trace.results, strict=False)):
         model = pair.play(step)
         if any(side.state and side.state.oops for side in pair.mirror.sides.values()):
             model = [OOPS]
-        had_error = any(earlier.startswith("fail") for earlier in trace.steps[:index + 1])
-        if not all(_is_alike(*both, pair.several, had_error) for both in zip(seen, model, strict=False)):
+        had_error = [(had or step.startswith(f"fail {node}")) and "UpToDate/UpToDate" not in model[0]
+                     for node, had in enumerate(had_error)]
+        if not all(_is_alike(*line, pair.several) for line in zip(seen, model, [*had_error, False], strict=False)):
             return Difference(index, model)
     return None
 

@@ -23,7 +23,7 @@ SCRIPT = """
 hostname here; ln -sf /run/drbd.conf /etc; mkfifo calls; mount -t tmpfs var /var/lib/drbd
 mkdir -p tests/lab/agreement; mv *.py tests/lab/agreement
 modprobe drbd usermode_helper=/run/helper; modprobe dm-mod; modprobe brd rd_nr=4 rd_size=1024
-echo 1 > /proc/sys/kernel/panic_on_oops
+echo 1 > /proc/sys/kernel/panic_on_oops; ln -s /proc/sysrq-trigger sysrq
 mkdir -p /dev/drbd/by-res/r{0,1}
 for minor in 0 1 2 3; do
     dmsetup create --noudevsync d$minor --table "0 2048 linear /dev/ram$minor 0"

@@ -6,6 +6,7 @@ the fault. With `slowly`, no resync ends in that step, unless it has nothing to 
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field
 from random import Random
@@ -19,6 +20,10 @@ from kisscluster.cluster.decide.facts import Copy
 HANDLERS = {"fence-peer", "unfence-peer", "split-brain", "before-resync-target", "local-io-error"}
 REFUSAL, ANSWERS = 1, (1, 4, 4, 5, 5, 7)
 WAITS = "waits"
+VERBS = ("boot repair replace write secondary outdate adjust connect down again leave discard takeover two migrate one "
+         "compare forget primary").split()
+STEP = re.compile(rf"(mend|(cut|crash [01]|fail [01])( writing)?|(primary|force|answer) [01] \d"
+                  rf"|({'|'.join(VERBS)}) [01])( slowly)?")
 
 
 @dataclass
@@ -138,6 +143,7 @@ class Pair(ABC):
 
     def play(self, step: str) -> list[str]:
         """Return what each node then shows, and the exit code of the step."""
+        assert STEP.fullmatch(step), step
         verb, *words = step.split()
         numbers = [int(word) for word in words if word.isdecimal()]
         node, answer = self.nodes[numbers[0] if numbers else 0], numbers[1] if numbers[1:] else REFUSAL

@@ -165,11 +165,10 @@ class Runner:
         self._until(holds, self.timing.bound(0), what)
         since, written = time.monotonic(), self._written(step)
         while time.monotonic() < since + step.seconds * self.timing.slower:
+            time.sleep(self.timing.poll)
             if exact(step):
-                time.sleep(self.timing.poll)
                 check_dots(self.view, step, since)
             else:
-                time.sleep(self.timing.poll)
                 assert holds(), f"{what}: no more after {time.monotonic() - since:.1f} s"
                 assert self._written(step) == written, f"{what}: something was written below it"
 

@@ -12,8 +12,10 @@ from tests.lab.package import RELEASED
 from tests.lab.pair import NETWORKS, NODES, wait
 from tests.net.heartbeat_pair import DISCONNECTED, EVEN, HeartbeatPair
 
+BETWEEN = [pytest.param(commit, marks=pytest.mark.hours) for commit in RELEASED[1:-2]]  # CI has no time for them
 
-@pytest.fixture(scope="session", params=RELEASED)
+
+@pytest.fixture(scope="session", params=[RELEASED[0], *BETWEEN, *RELEASED[-2:]])
 def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The programs of a release, out of this checkout's history."""
     return history.extract(request.param, tmp_path_factory.mktemp("released"), "bin", "lib", "ansible") / "bin"

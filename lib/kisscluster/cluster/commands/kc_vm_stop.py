@@ -11,7 +11,7 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Run
-from kisscluster.base.systemd import unit
+from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.act.stopping import (
     BUTTON_INTERVAL,
@@ -127,6 +127,11 @@ def leave_down(call: Call, name: str) -> int:
     call.runner.timeout = JOURNAL_TIMEOUT
     why = qemu.last_error(call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW)
     status = call.environment.get("MONITOR_EXIT_STATUS", "")  # of the last start; see systemd.exec(5)
+    # a crash leaves that file, but a quick tick may have removed it
+    was_stopped = why.startswith("kc-vm-stop:") and not call.run.has(Run.RUNNING / name)
+    if status == "KILL" and was_stopped:
+        enqueue(call.runner, "reset-failed", [unit("vm", name)])
+        return Exit.OK
     call.remove(call.run, Run.RUNNING / name)
     systemd_failed = status.isdecimal() and int(status) >= FIRST_SYSTEMD_STATUS
     if status in NEVER_RAN or systemd_failed or is_out_of_resources(why):

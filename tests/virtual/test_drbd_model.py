@@ -65,9 +65,9 @@ def test_typed_sequence_is_read_as_meant_or_refused():
 
 @pytest.mark.hours
 def test_model_predicts_the_write_that_never_ends_and_the_next_sequence_still_runs():
-    stuck, following = record([Trace(0, 1, sequence("fail 1; cut; answer 0 7; fail 0 writing; mend; crash 0")),
-                               Trace(1, 1, ["write 0"])])
-    assert (stuck.steps[-1], len(following.seen)) == ("mend", 1)
+    steps = sequence("fail 1; cut; answer 0 7; fail 0 writing; mend; crash 0")
+    stuck, following = record([Trace(0, 1, ["write 0", *steps]), Trace(1, 1, steps)])
+    assert (stuck.steps[-1], following.steps[-1]) == ("mend", "crash 0")
     assert not (found := differences([stuck, following])), found
 
 

@@ -119,7 +119,7 @@ class ModelNode(Node):
         is_source = state is not None and state.conn is Conn.SOURCE
         if not (is_source and self.side.mirror.toss()):  # or the resync's target still confirms the next write
             self.notice_broken_disk()
-        self.is_failing = writes_alone
+        self.is_failing = writes_alone and self.side.meta.active  # otherwise the activity log meets it
 
     def notice_broken_disk(self) -> None:
         self.is_failing = False

@@ -216,6 +216,7 @@ def wanted_files(scenario: Scenario, pair: VirtualPair) -> dict[str, str]:
     files = {setup.CONFIG: setup.kisscluster_conf(fences, **changes)}
     for vm in VMS:
         settings: dict[str, object] = {**pair.guests, **scenario.settings(f"vm {vm}")}
+        settings.pop("obeys", None)  # only the simulator knows it; here a short stop_timeout ends the guest
         files[f"/etc/kisscluster/vm/{vm}.conf"] = setup.vm_conf(vm, **settings)
     return files
 

@@ -172,15 +172,14 @@ def test_qemu_failure_caused_by_the_node_is_recorded_as_temporary(
     assert ("kc-vm-start web1" in done.stderr) != temporary
 
 
-@pytest.mark.parametrize(("last_writer", "is_running", "has_failed"), [
-    ("kc-vm-stop", False, False), ("kc-vm-stop", True, True), ("kc-vm-start", False, True)])
+@pytest.mark.parametrize(("is_stopping", "result", "is_forgotten"), [
+    (True, "signal", True), (False, "signal", False), (True, "timeout", False)])
 def test_killed_qemu_counts_as_a_failure_unless_its_stop_has_killed_it(
-        node: FakeNode, last_writer: str, is_running: bool, has_failed: bool) -> None:
-    node.answer("journalctl", "-q", f"echo {last_writer}: web1: qmp: Resource temporarily unavailable")
-    if is_running:
-        put(node.run / "local/running/web1", "")
-    assert node.call("kc-vm-stop", "--failed", "web1", MONITOR_EXIT_STATUS="KILL").returncode == 0
-    assert (node.run / "local/failed/web1").exists() == (node.run / "local/unready/web1").exists() == has_failed
+        node: FakeNode, is_stopping: bool, result: str, is_forgotten: bool) -> None:
+    if is_stopping:
+        put(node.run / "local/stopping/web1", "")
+    assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT=result).returncode == 0
+    assert ("systemctl --no-block reset-failed kc-vm@web1.service" in node.called()) == is_forgotten
 
 
 def call_on_full_disk(node: FakeNode, command: str, *arguments: str, **environment: str) -> int:

@@ -87,3 +87,12 @@ def test_guest_fails_over_between_debian_releases(mixed: ContainerPair, vm: str)
     else:
         migrate(mixed, vm, home)
     mixed.wait(lambda: healthy(mixed), PATIENCE, "the pair is healthy")
+
+
+def test_hung_qemu_that_its_stop_has_killed_is_no_failure_with_either_systemd(mixed: ContainerPair) -> None:
+    for vm, facts in VMS.items():
+        since = mixed.run(facts.home, "date +@%s").stdout.strip()
+        mixed.run(facts.home, f"systemctl kill --signal=STOP kc-vm@{vm} && systemctl stop kc-vm@{vm}", 2 * PATIENCE)
+        mixed.wait(lambda: healthy(mixed), PATIENCE, f"{vm} runs again")
+        journal = mixed.run(facts.home, f"journalctl --since {since} --unit kc-vm@{vm}").stdout
+        assert "status=9/KILL" in journal and "OnFailure" not in journal

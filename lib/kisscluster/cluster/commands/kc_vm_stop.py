@@ -117,6 +117,9 @@ def clean_up(call: Call, vm: Resource) -> int:
     # after a failure systemd restarts the guest; if it gives up, kc-vm-failed@ removes the file
     if clean or asked or gave_up:
         call.remove(call.run, Run.RUNNING / vm.name)
+    if asked and call.environment.get("SERVICE_RESULT") == "signal":
+        # its stop has killed a hung QEMU; without the failure, systemd does not start kc-vm-failed@
+        enqueue(call.runner, "reset-failed", [unit("vm", vm.name)])
     with suppress(OSError):  # with a full /run, a failure here would make systemd start the guest again
         call.wake("failover")
     return Exit.OK
@@ -127,11 +130,6 @@ def leave_down(call: Call, name: str) -> int:
     call.runner.timeout = JOURNAL_TIMEOUT
     why = qemu.last_error(call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW)
     status = call.environment.get("MONITOR_EXIT_STATUS", "")  # of the last start; see systemd.exec(5)
-    # a crash leaves that file, but a quick tick may have removed it
-    was_stopped = why.startswith("kc-vm-stop:") and not call.run.has(Run.RUNNING / name)
-    if status == "KILL" and was_stopped:
-        enqueue(call.runner, "reset-failed", [unit("vm", name)])
-        return Exit.OK
     call.remove(call.run, Run.RUNNING / name)
     systemd_failed = status.isdecimal() and int(status) >= FIRST_SYSTEMD_STATUS
     if status in NEVER_RAN or systemd_failed or is_out_of_resources(why):

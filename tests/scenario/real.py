@@ -105,7 +105,7 @@ class Runner:
         """Prepare, do every step, check, and put everything back that can be; the timeline."""
         strip = PowerStrip(self.pair.net, self.faults.cut) if self.scenario.fences() else None
         try:
-            prepare(self.scenario, self.pair, self.view)
+            prepare(self.scenario, self.view)
             self.note("begin")
             self._play()
         finally:
@@ -155,7 +155,8 @@ class Runner:
         def holds() -> bool:
             """A guest that has just frozen or died still has recent dots."""
             return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
-        self._until(holds, self.timing.bound(step.seconds), f"line {step.line}: {step}")
+        is_thaw = condition.kind == "frozen" and condition.negated
+        self._until(holds, self.timing.bound(step.seconds, is_thaw), f"line {step.line}: {step}")
 
     def _for(self, step: Step) -> None:
         """It may take a moment until the pair can be seen to be so; from then on it must stay so."""
@@ -221,8 +222,9 @@ def wanted_files(scenario: Scenario, pair: VirtualPair) -> dict[str, str]:
     return files
 
 
-def prepare(scenario: Scenario, pair: VirtualPair, view: View) -> None:
+def prepare(scenario: Scenario, view: View) -> None:
     """Write what differs from the pair as it is, and wait until both nodes go by it."""
+    pair = view.pair
     files = wanted_files(scenario, pair)
     changed = {path for node in NODES for path, text in files.items() if pair.read(node, path) != text}
     for node in NODES:

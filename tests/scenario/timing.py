@@ -4,6 +4,7 @@ from __future__ import annotations
 
 # An emulated node needs a second or two for a command, and a failover starts ten. `make bench` measures the speed.
 FACTOR, LAG = 2.0, 45.0
+THAW_LAG = 6.0  # the end of a freeze needs only a command on each node
 
 
 class Timing:
@@ -17,6 +18,6 @@ class Timing:
         self.every = 2.0 * slower  # between two looks of a watcher
         self.patience = 15.0 * slower  # for one look at a node
 
-    def bound(self, seconds: float) -> float:
+    def bound(self, seconds: float, is_thaw: bool = False) -> float:
         """How long `within SECONDS` may take."""
-        return (seconds * FACTOR + LAG) * self.slower
+        return (seconds * FACTOR + (THAW_LAG if is_thaw else LAG)) * self.slower

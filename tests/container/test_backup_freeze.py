@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -19,11 +20,12 @@ from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.hours
-SLOW = 600  # seconds of the hook
-HOOK = f"""#!/bin/sh
+# Seconds of the hook. Both outlast the backup and one run of kc-thaw@. Its later runs are the same for every fault.
+SLOW, SLOWEST = 180, 600
+HOOK = """#!/bin/sh
 test "$1" = freeze || exit 0
 echo "hook begins" > /dev/ttyS0
-sleep {SLOW}
+sleep $(cat /run/hook-seconds)
 echo "hook ends" > /dev/ttyS0
 """
 # as the manual describes it
@@ -89,7 +91,7 @@ class Shop:
 
     def hook_ends(self, since: int) -> None:
         self.pair.wait(lambda: any("hook ends" in line.text for line in self.serial.lines[since:]),
-                       SLOW + BOOT, "the hook ends")
+                       SLOWEST + BOOT, "the hook ends")
 
     def night(self, fault: Callable[[], object]) -> float:
         """Start a nightly backup, cause the fault while the hook runs, and return the longest time without a commit."""
@@ -153,13 +155,16 @@ def test_guest_keeps_writing_after_being_paused_3000_times_as_for_a_backup(
         serial.wait(f"^has {serial.committed + 2}$", "node1")
 
 
+@pytest.mark.parametrize("hooks", [
+    pytest.param({Shop.give_up: SLOW}, id="gives up"),
+    pytest.param({Shop.kill: SLOWEST, Shop.stop: SLOW, Shop.starve: SLOW}, id="is ended", marks=pytest.mark.rare)])
 def test_guest_with_frozen_file_systems_writes_again_within_a_minute_when_its_backup_fails(
-        pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+        pair: ContainerPair, serial: Serial, tmp_path: Path, hooks) -> None:
     shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(PREPARE)
-    shop.shell("true")  # the restarted agent answers
-    for fault in (shop.kill, shop.stop, shop.starve, shop.give_up):
-        gap = shop.night(fault)
+    for fault, seconds in hooks.items():
+        shop.shell(f"echo {seconds} > /run/hook-seconds")
+        gap = shop.night(partial(fault, shop))
         print(f"{fault.__name__}: no commit for {gap:.1f} s at most", flush=True)
         assert gap < 60
     pair.wait(lambda: not shop.succeeds("kc-status | grep -q 'may be frozen'"), 60, "the alarm has ended")

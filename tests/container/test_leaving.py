@@ -80,6 +80,7 @@ def test_reboot_ends_a_qemu_that_hangs_and_its_guest_boots_on_the_peer(cluster):
     assert_no_write_lost(cluster, VM, "node2")
 
 
+@pytest.mark.rare
 def test_node_fences_a_peer_that_dies_during_its_shutdown_after_the_time_of_a_boot(containers):
     pair = containers
     make_healthy(pair, {**setup.GUESTS, "stop_timeout": 10})

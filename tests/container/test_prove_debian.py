@@ -142,7 +142,7 @@ def test_boot_test_of_a_debian_backup_succeeds_without_reaching_any_network(
     for node in NODES:
         shown = screenshot.text(read_evidence(pair, node, "shop.other.png"))
         print(shown)
-        assert ISOLATED in shown and re.search(r"^\S+ login:$", shown, re.M)
+        assert ISOLATED in shown and re.search(r"^\S+ login:( .)?$", shown, re.M)  # the cursor blinks
     assert pair.run("node1", "test -e /root/listens && test ! -e /root/heard").returncode == 0
 
 

@@ -18,6 +18,7 @@ from tests.lab.pair import NODES
 pytestmark = pytest.mark.hours
 
 SOON = 30  # seconds until both nodes report a mistake, or its repair
+IDLE = 45  # seconds without kc-failover, after which that counts as a mistake
 # Left out of the power loss test: a running guest has its display already, a power loss ends the mount, and after
 # the other mistakes nothing tries a start
 NOT_FOR_POWER_LOSS = {"display", "state-read-only", "stopped-but-for-the-heartbeat", "no-failover", "no-start"}
@@ -31,6 +32,7 @@ class Mistake(NamedTuple):
     typed: str
     reported: str
     undo: str
+    delay: int = 0  # seconds
 
 
 def edit(vm: str, line: str) -> tuple[str, str]:
@@ -47,10 +49,10 @@ def mistakes() -> dict[str, Mistake]:
     actors = " ".join(f"kc-failover.{kind}" for kind in ("path", "timer", "service"))
     return {
         "stopped-but-for-the-heartbeat": Mistake(
-            "node2", "systemctl stop kisscluster.target; systemctl start kc-heartbeat", "run for 45 s on node2",
-            "systemctl start kisscluster.target"),
+            "node2", "systemctl stop kisscluster.target; systemctl start kc-heartbeat", f"for {IDLE} s on node2",
+            "systemctl start kisscluster.target", IDLE),
         "no-failover": Mistake("node2", f"systemctl mask --now {actors}", "kc-failover has not run",
-                               f"systemctl unmask {actors}; systemctl start kisscluster.target {actors}"),
+                               f"systemctl unmask {actors}; systemctl start kisscluster.target {actors}", IDLE),
         "no-start": Mistake("node2", "systemctl mask kc-vm@web1", "on node2: kc-vm@web1.service is masked",
                             "systemctl unmask kc-vm@web1"),
         "another-secret": Mistake(
@@ -100,7 +102,8 @@ def test_both_nodes_report_an_administrators_mistake_until_it_is_undone(cluster:
         cluster.run(node, mistake.typed)
     try:
         for node in NODES:
-            cluster.wait(lambda node=node: mistake.reported in problems(cluster, node), SOON, f"{node} reports it")
+            cluster.wait(lambda node=node: mistake.reported in problems(cluster, node), mistake.delay + SOON,
+                         f"{node} reports it")
     finally:
         for node in where:
             cluster.run(node, mistake.undo)

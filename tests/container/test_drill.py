@@ -222,7 +222,7 @@ FAULTS = {
     "hardened promotion unit": Fault("promotion: ",
                                      command=drop_in("kc-promote@.service", "ReadOnlyPaths=/var/lib/kisscluster")),
     "fence handler not executable": Fault("promotion: ", command="chmod -x /usr/share/kisscluster/bin/kc-fence-peer"),
-    "not started at boot": Fault("return: node1 was not back 25 s after the failover", "node1",
+    "not started at boot": Fault("return: node1 was not back ", "node1",
                                  "systemctl disable kisscluster.target", returns=False),
 }
 
@@ -245,7 +245,8 @@ def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_faile
         start = time.monotonic()
         status = json.loads(pair.run("node2", "kc-status --json", check=False).stdout)
         shown = [one["topic"] for one in status["problems"]]
-        done = drill(pair, "" if fault.returns else "--timeout 25")
+        boot = pair.nodes["node1"].firmware + 15 * slowness()  # a healthy node would be back by then
+        done = drill(pair, "" if fault.returns else f"--timeout {boot:.0f}")
     finally:
         with suppress(subprocess.CalledProcessError):
             pair.net.run("nft", "add table bridge fault; delete table bridge fault")

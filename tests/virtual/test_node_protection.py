@@ -66,8 +66,10 @@ def test_node_assembles_its_own_raid_but_not_that_of_a_guest(node: VirtualPair) 
 
 def test_guests_label_does_not_replace_that_of_the_nodes_own_volume_while_its_disk_grows(node: VirtualPair) -> None:
     run(node, "lvcreate --yes --size 4M --name own vg0 && mkswap -L data /dev/vg0/own && mkswap -L data /dev/drbd10")
-    run(node, "udevadm settle && lvextend --size +4M vg0/web1 && udevadm trigger --settle /dev/vg0/web1")
-    assert run(node, "lsblk -dno NAME /dev/disk/by-label/data").split() == ["vg0-own"]
+    run(node, "udevadm trigger --settle /dev/vg0/own")  # udev does not watch a volume while it handles its event
+    for step in ("udevadm settle", "lvextend --size +4M vg0/web1 && udevadm trigger --settle /dev/vg0/web1"):
+        run(node, step)
+        assert run(node, "lsblk -dno NAME /dev/disk/by-label/data").split() == ["vg0-own"], step
 
 
 def test_lvm_filter_keeps_out_drbd_although_the_owners_filter_accepts_everything(node: VirtualPair) -> None:

@@ -24,18 +24,23 @@ def kind(emulated: bool, deb: Path | None = None) -> type[VirtualPair]:
     return VirtualPair if emulated or not uml.boots(deb or package.deb()) else uml.UmlPair
 
 
-def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True) -> VirtualPair:
-    """Each guest writes at home. `slowed`: the clocks of emulated nodes follow this machine's speed."""
+def new(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True) -> VirtualPair:
+    """Two nodes with empty disks. `slowed`: the clocks of emulated nodes follow this machine's speed."""
     chosen = kind(emulated, deb)
     slower = clock_factor() if slowed and chosen is VirtualPair else 1
-    nodes = chosen(deb or package.deb(), slower=slower, volumes=volumes)
+    return chosen(deb or package.deb(), slower=slower, volumes=volumes)
+
+
+def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True) -> VirtualPair:
+    """Each guest writes at home."""
+    nodes = new(deb, emulated, volumes, slowed)
     try:
         virtual.prepare(nodes)
         virtual.write_config(nodes, **setup.SLOW)
         virtual.mirror(nodes)
         virtual.start(nodes)
         nodes.both("sync")  # a power loss would take the new files
-        pair.wait(lambda: virtual.settled(nodes), 120 * slower, "the pair has settled", 0.5)
+        pair.wait(lambda: virtual.settled(nodes), 120 * nodes.slower, "the pair has settled", 0.5)
     except BaseException as error:
         if isinstance(error, AssertionError | subprocess.TimeoutExpired):
             report_progress(virtual.story(nodes))

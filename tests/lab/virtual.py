@@ -422,7 +422,7 @@ def _forget_old(used: Path) -> None:
 def steady(nodes: VirtualPair) -> None:
     """Wait until both nodes report all links as up and steady."""
     for node in NODES:
-        nodes.wait(partial(is_steady, nodes, node), 120, f"{node} sees everything up and steady")
+        nodes.wait(partial(is_steady, nodes, node), 120 * nodes.slower, f"{node} sees everything up and steady")
 
 
 def is_steady(nodes: VirtualPair, node: str) -> bool:

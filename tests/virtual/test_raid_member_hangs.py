@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import time
 
-import pytest
-
 from tests.lab import package, setup, virtual
 from tests.lab.virtual import VirtualPair
 
@@ -24,7 +22,6 @@ def status(pair: VirtualPair) -> str:
     return pair.run("node2", "sleep 3; kc-status", 60, check=False).stdout  # constant polling would stall the node
 
 
-@pytest.mark.hours
 def test_guest_continues_on_its_node_once_linux_has_dropped_the_disk() -> None:
     with virtual.booted_pair(package.deb(), ["mdadm"], slower=2) as pair:
         pair.run("node1", ONTO_RAID, virtual.BOOT)

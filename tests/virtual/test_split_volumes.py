@@ -105,6 +105,7 @@ def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(sh
     site.await_health()
 
 
+@pytest.mark.rare
 def test_guest_stays_on_its_failed_disk_beside_an_old_peer(old):
     def topics():
         return [set(re.findall(r"\[(\w+)\]", old.type(node, "kc-status", None))) for node in NODES]
@@ -132,6 +133,7 @@ def test_choice_beside_an_old_peer_is_right_or_refused(old):
     old.await_health()
 
 
+@pytest.mark.rare
 def test_volumes_that_an_old_release_has_crossed_end_with_the_copy_that_was_chosen(old):
     chosen = {"web1": "node2", "web2": "node1"}
     old.split({vm: other(kept) for vm, kept in chosen.items()})

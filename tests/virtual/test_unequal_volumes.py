@@ -46,6 +46,9 @@ FAULTS = {
 MEANWHILE = {"node1": {"cable": "node1", "node2": "node1"}, "node2": {"node1": "node2"}}
 # Scenarios have the other faults after a detach
 CASES = [(state, fault) for state in STATES for fault in FAULTS if state != "failed" or fault == "both"]
+# `make worlds` plays each state and each fault once. During a resync, the node with the only whole copy dies.
+MAIN = {("failed", "both"), ("not detached yet", "cable"), ("own copy resyncs", "node2"),
+        ("second copy resyncs", "node1")}
 
 
 @pytest.fixture
@@ -56,7 +59,8 @@ def play(tmp_path):
     return run
 
 
-@pytest.mark.parametrize(("state", "fault"), CASES)
+@pytest.mark.parametrize(("state", "fault"), [
+    pytest.param(*case, marks=() if case in MAIN else pytest.mark.rare) for case in CASES])
 def test_guest_survives_a_second_fault(shared, play, state, fault):
     (begin, end), (harm, repair) = STATES[state], FAULTS[fault]
     where = MEANWHILE["node1" if state == "second copy resyncs" else "node2"].get(fault, "none")
@@ -120,6 +124,7 @@ within 10 healthy
 """)
 
 
+@pytest.mark.rare
 def test_every_guest_returns_after_each_of_ten_power_cuts(shared, play):
     pair, rng = shared.take(), random.Random(1)
     shared.spoiled = True

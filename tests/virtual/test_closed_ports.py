@@ -12,7 +12,7 @@ from tests.lab.virtual import VirtualPair
 
 PORTS, UNUSED = (7790, 7791, 16010, 16011), 9
 SECRET = "sesame"
-SLOW = 600.0  # seconds; the nodes' clocks are slowed
+MOVE = 180  # seconds of the nodes
 AS_USER = "setpriv --reuid 1000 --regid 1000 --clear-groups"
 VLAN_ON_A_BOND = """set -e
 ip link add bond1 up type bond mode active-backup
@@ -32,12 +32,14 @@ def listens(pair: VirtualPair, node: str, port: int) -> bool:
 
 
 def wait_for_mirror(pair: VirtualPair) -> None:
-    pair.wait(lambda: all(virtual.all_up_to_date(pair, node) for node in NODES), SLOW, "the disks are mirrored")
+    pair.wait(lambda: all(virtual.all_up_to_date(pair, node) for node in NODES), 90 * pair.slower,
+              "the disks are mirrored")
 
 
 def migrate(pair: VirtualPair, source: str) -> None:
-    pair.wait(lambda: not pair.run(source, "kc-migrate web1", SLOW, check=False).returncode, SLOW, "web1 migrates")
-    pair.wait(lambda: virtual.counts(pair, "web1", other(source)), SLOW, "web1 has arrived")
+    limit = MOVE * pair.slower
+    pair.wait(lambda: not pair.run(source, "kc-migrate web1", limit, check=False).returncode, limit, "web1 migrates")
+    pair.wait(lambda: virtual.counts(pair, "web1", other(source)), 30 * pair.slower, "web1 has arrived")
 
 
 def add_a_secret(pair: VirtualPair) -> None:
@@ -45,7 +47,7 @@ def add_a_secret(pair: VirtualPair) -> None:
     for node in NODES:
         pair.write(node, drbd_common.PATH, drbd_common.with_secret(SECRET), 0o600)
     for node in NODES:
-        pair.run(node, "kc-adjust web1 && kc-adjust web2", SLOW)
+        pair.run(node, "kc-adjust web1 && kc-adjust web2", 60 * pair.slower)
         assert virtual.all_up_to_date(pair, node)
     assert SECRET in pair.run("node1", "drbdsetup show web1").stdout
     public = pair.run("node1", f"{AS_USER} sh -c 'id; drbdsetup show web1; drbdadm dump' 2>&1", check=False).stdout
@@ -57,7 +59,7 @@ def during_a_migration(pair: VirtualPair) -> None:
     pair.net.narrow("node2", "storage", True)
     with ThreadPoolExecutor(1) as pool:
         moving = pool.submit(migrate, pair, "node1")
-        pair.wait(lambda: listens(pair, "node2", 16010), SLOW, "node2 waits for web1")
+        pair.wait(lambda: listens(pair, "node2", 16010), MOVE * pair.slower, "node2 waits for web1")
         assert is_closed(pair, "node2")
         pair.net.narrow("node2", "storage", False)
         moving.result()
@@ -65,9 +67,11 @@ def during_a_migration(pair: VirtualPair) -> None:
 
 def on_a_vlan_of_a_bond(pair: VirtualPair) -> None:
     for node in NODES:
-        pair.run(node, VLAN_ON_A_BOND.format(address=STORAGE[node]), SLOW)
-    pair.run("node1", "drbdadm disconnect --force web1 && kc-adjust web1", SLOW)  # TCP can outlive the move
-    pair.wait(lambda: "authenticated" in pair.run("node1", "dmesg").stdout, SLOW, "DRBD connects with its secret")
+        pair.run(node, VLAN_ON_A_BOND.format(address=STORAGE[node]), 60 * pair.slower)
+    # TCP can outlive the move
+    pair.run("node1", "drbdadm disconnect --force web1 && kc-adjust web1", 60 * pair.slower)
+    pair.wait(lambda: "authenticated" in pair.run("node1", "dmesg").stdout, 90 * pair.slower,
+              "DRBD connects with its secret")
     wait_for_mirror(pair)
     migrate(pair, "node2")
     assert all(is_closed(pair, node) for node in NODES) and has_all_writes(pair)
@@ -76,14 +80,14 @@ def on_a_vlan_of_a_bond(pair: VirtualPair) -> None:
 def with_the_peer_off(pair: VirtualPair) -> None:
     assert SECRET not in pair.run("node2", "journalctl -b").stdout
     pair.power_off("node1")
-    pair.wait(lambda: listens(pair, "node2", 7790), SLOW, "DRBD waits for node1")
+    pair.wait(lambda: listens(pair, "node2", 7790), 60 * pair.slower, "DRBD waits for node1")
     assert is_closed(pair, "node2")
 
 
 def after_a_flush(pair: VirtualPair) -> None:
     pair.run("node2", "nft flush ruleset")
-    wait(lambda: is_closed(pair, "node2"), SLOW, "the ports are closed again", every=2)
-    pair.wait(lambda: virtual.counts(pair, "web1", "node2"), SLOW, "web1 has failed over")
+    wait(lambda: is_closed(pair, "node2"), 60 * pair.slower, "the ports are closed again", every=2)
+    pair.wait(lambda: virtual.counts(pair, "web1", "node2"), 90 * pair.slower, "web1 has failed over")
 
 
 @pytest.mark.hours

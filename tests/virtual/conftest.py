@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any
 
 import pytest
@@ -30,6 +30,12 @@ class SharedPair:
         if not self.pair:
             self.pair = healthy_pair.boot(emulated=emulated, volumes=volumes)
             self.config, self.spoiled = self.pair.both(CONFIG), False
+        return self.pair
+
+    def replace(self, boot: Callable[[], VirtualPair]) -> VirtualPair:
+        """Return a pair of another kind, which the next test does not inherit."""
+        self.close()
+        self.pair, self.spoiled = boot(), True
         return self.pair
 
     def _recovers(self, pair: VirtualPair, any_config: bool) -> bool:

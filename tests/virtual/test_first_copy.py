@@ -17,10 +17,9 @@ CREATE = f"for vm in {' '.join(VMS)}; do drbdadm create-md --force $vm && drbdad
 
 @pytest.fixture
 def nodes(shared: SharedPair) -> VirtualPair:
-    shared.close()
-    shared.pair, shared.spoiled = healthy_pair.new(volumes=1), True
-    virtual.prepare(shared.pair)
-    return shared.pair
+    pair = shared.replace(partial(healthy_pair.new, volumes=1))
+    virtual.prepare(pair)
+    return pair
 
 
 def succeeds(nodes: VirtualPair, node: str, line: str) -> bool:

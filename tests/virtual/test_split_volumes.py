@@ -85,9 +85,7 @@ class Site:
 @pytest.fixture
 def old(shared):
     """A pair of 0.8."""
-    shared.close()
-    shared.pair, shared.spoiled = healthy_pair.boot(package.released(RELEASE)), True
-    return Site(shared.pair)
+    return Site(shared.replace(lambda: healthy_pair.boot(package.released(RELEASE))))
 
 
 def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(shared):

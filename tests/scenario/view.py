@@ -29,6 +29,10 @@ LATE_DOTS, LATE = 2, 5.0
 SILENT = (subprocess.SubprocessError, OSError, LabError, KeyError)  # a node that is off, boots or stands still
 
 
+class Unanswered(Exception):
+    """A node should have answered, but did not."""
+
+
 @dataclass
 class Look:
     """What one node knew at one moment."""
@@ -97,6 +101,14 @@ class View:
             return None
         return found if found.boot else None
 
+    def _answer(self, node: str, status: bool = False) -> Look:
+        """The look is empty if the node is off or hung."""
+        if look := self.look(node, status):
+            return look
+        if node in self.hung or not self.pair.is_on(node):
+            return Look()
+        raise Unanswered(node)
+
     def look_at_both(self, status: bool = False) -> list[Look]:
         """Of those that answer."""
         with ThreadPoolExecutor(len(NODES)) as pool:
@@ -133,8 +145,14 @@ class View:
     # Conditions
 
     def holds(self, condition: Condition, cheap: bool = False) -> bool:
-        """Is it true now? cheap: by what lies in files, without starting a command of KISScluster."""
-        return bool(getattr(self, f"_{condition.kind}")(condition.words, cheap)) != condition.negated
+        """Is it true now? cheap: by what lies in files, without starting a command of KISScluster.
+
+        A node that does not answer proves neither a condition nor its opposite.
+        """
+        try:
+            return bool(getattr(self, f"_{condition.kind}")(condition.words, cheap)) != condition.negated
+        except Unanswered:
+            return False
 
     def _runs(self, words: tuple[str, ...], _cheap: bool) -> bool:
         vm, where = words
@@ -150,31 +168,25 @@ class View:
         return any(found) and (word in RESYNCING or all(found))
 
     def _volumes(self, words: tuple[str, ...]) -> list[Volume]:
-        look = self.look(words[1])
-        return look.disks.get(words[0], []) if look else []
+        return self._answer(words[1]).disks.get(words[0], [])
 
     def _moves(self, words: tuple[str, ...], _cheap: bool) -> bool:
         vm, node = words
-        look = self.look(node)
-        return look is not None and vm in look.moving
+        return vm in self._answer(node).moving
 
     def _mark(self, words: tuple[str, ...], _cheap: bool) -> bool:
         vm, mark, node = words
-        look = self.look(node)
-        return look is not None and f"{FOLDERS[mark]}/{vm}" in look.marks
+        return f"{FOLDERS[mark]}/{vm}" in self._answer(node).marks
 
     def _decides(self, words: tuple[str, ...], cheap: bool) -> bool:
         may_be_unwritten = words[1] == "hold" and not cheap  # as with a full /run, or without a heartbeat
-        look = self.look(words[0], status=may_be_unwritten)
-        return look is not None and look.decision == words[1]
+        return self._answer(words[0], status=may_be_unwritten).decision == words[1]
 
     def _sees(self, words: tuple[str, ...], _cheap: bool) -> bool:
-        look = self.look(words[0])
-        return look is not None and look.sees(words[1])
+        return self._answer(words[0]).sees(words[1])
 
     def _says(self, words: tuple[str, ...], _cheap: bool) -> bool:
-        look = self.look(words[0], status=True)
-        return look is not None and words[1] in look.status
+        return words[1] in self._answer(words[0], status=True).status
 
     def _resets(self, words: tuple[str, ...], _cheap: bool) -> bool:
         return self.resets(words[0]) > 0

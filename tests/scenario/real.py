@@ -23,6 +23,7 @@ from tests.scenario.view import View
 ON_ITS_WAY = 0.5  # seconds that a dot may take from a guest to us
 READY = 150.0
 STARTS = 20  # of commands, one after the other, between a fault and what is awaited; a boot has as many
+THAW_STARTS = 2  # the end of a freeze needs only a command on each node
 START_COST = 20  # a start on a node takes so many times as long as on this machine
 
 
@@ -156,7 +157,8 @@ class Runner:
             """A guest that has just frozen or died still has recent dots."""
             return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
         is_thaw = condition.kind == "frozen" and condition.negated
-        self._until(holds, self.timing.bound(step.seconds, is_thaw), f"line {step.line}: {step}")
+        starts = THAW_STARTS if is_thaw else STARTS
+        self._until(holds, self.timing.bound(step.seconds, is_thaw), f"line {step.line}: {step}", starts)
 
     def _for(self, step: Step) -> None:
         """It may take a moment until the pair can be seen to be so; from then on it must stay so."""
@@ -181,14 +183,14 @@ class Runner:
         vm, node = condition.words
         return self.pair.counter(node, vm)
 
-    def _until(self, holds: Callable[[], bool], bound: float, what: str) -> None:
+    def _until(self, holds: Callable[[], bool], bound: float, what: str, starts: int = STARTS) -> None:
         end, late = time.monotonic() + bound, False
         while not holds():
             if time.monotonic() > end:
                 if late:
                     raise Late(f"{what}: not within {bound:.1f} s")
                 # on a busy or slow machine
-                late, end = True, time.monotonic() + STARTS * START_COST * start_seconds()
+                late, end = True, time.monotonic() + starts * START_COST * start_seconds()
             time.sleep(self.timing.poll)
 
 

@@ -59,20 +59,14 @@ def debian(release: str, tmp_path: Path):
 
 def type_in(debian: Path, commands: str) -> None:
     environment = {name: os.environ[name] for name in INHERITED if name in os.environ}
-    environment |= {"HOME": "/root", "LANG": "C.UTF-8", "PATH": "/usr/sbin:/usr/bin",
-                    "PYTEST_XDIST_AUTO_NUM_WORKERS": "1"}  # the laboratories beside it need the other processors
+    environment |= {"HOME": "/root", "LANG": "C.UTF-8", "PATH": "/usr/sbin:/usr/bin"}
     command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "bash", "-ec", ENTER, debian, commands]
     subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, check=True)
 
 
-@pytest.mark.parametrize("release", ["trixie"])
-def test_make_test_and_then_make_deb_pass_on_a_new_debian_13(debian: Path) -> None:
-    type_in(debian, "make test; make deb; dpkg --info build/deb/kisscluster.deb")
-
-
-@pytest.mark.rare
-@pytest.mark.parametrize("release", ["bookworm", "trixie"])
-def test_make_demo_on_virtual_machines_and_then_make_test_pass_on_a_new_debian(debian: Path) -> None:
-    type_in(debian, "set -o pipefail; make demo | tee /demo.txt; make test")
+@pytest.mark.parametrize("release", [pytest.param("bookworm", marks=pytest.mark.rare), "trixie"])
+def test_make_demo_make_test_and_make_deb_pass_on_a_new_debian(debian: Path) -> None:
+    type_in(debian, "set -o pipefail; make demo | tee /demo.txt; make test; "
+                    "make deb; dpkg --info build/deb/kisscluster.deb")
     demo = (debian / "demo.txt").read_text()
     assert "Booting both nodes" in demo and "no write lost" in demo

@@ -29,7 +29,8 @@ HANGS = 4 * 3600  # seconds; a single test may take an hour
 # These miss their limits beside other parts: they keep both processors busy, or boot guests at the lowest priority
 ALONE = ("tests/virtual/", "tests/stock/", "tests/container/test_prove_debian.py")
 # Each test of these files builds on the one before, so they are repeated whole
-WHOLE = ("tests/virtual/test_lvm_instructions.py", "tests/container/test_upgrade_playbook.py")
+WHOLE = ("tests/virtual/test_lvm_instructions.py", "tests/virtual/test_playbooks.py",
+         "tests/container/test_upgrade_playbook.py")
 
 
 def records() -> Path:

@@ -156,8 +156,9 @@ def test_guest_keeps_writing_after_being_paused_3000_times_as_for_a_backup(
 
 
 @pytest.mark.parametrize("hooks", [
-    pytest.param({Shop.give_up: SLOW}, id="gives up"),
-    pytest.param({Shop.kill: SLOWEST, Shop.stop: SLOW, Shop.starve: SLOW}, id="is ended", marks=pytest.mark.rare)])
+    pytest.param({Shop.kill: SLOW}, id="is killed"),
+    pytest.param({Shop.give_up: SLOW, Shop.kill: SLOWEST, Shop.stop: SLOW, Shop.starve: SLOW}, id="ends in any way",
+                 marks=pytest.mark.rare)])
 def test_guest_with_frozen_file_systems_writes_again_within_a_minute_when_its_backup_fails(
         pair: ContainerPair, serial: Serial, tmp_path: Path, hooks) -> None:
     shop = start_with_backups(pair, serial, tmp_path)

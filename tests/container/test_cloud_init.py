@@ -16,7 +16,7 @@ pytestmark = pytest.mark.hours
 KERNEL_COMMANDS = {"enp0s8": cloud_guest.COMMAND, "eth0": f"{cloud_guest.COMMAND} net.ifnames=0"}
 
 
-@pytest.mark.parametrize("card", KERNEL_COMMANDS)
+@pytest.mark.parametrize("card", ["enp0s8", pytest.param("eth0", marks=pytest.mark.rare)])
 def test_cloud_image_boots_by_grub_and_accepts_the_users_key(card: str) -> None:
     image = cloud_guest.disk(command=KERNEL_COMMANDS[card])
     with closing(ContainerPair(package.deb(), ["cloud-image-utils"])) as pair:

@@ -12,7 +12,7 @@ from tests.lab import container_root, converted_guest, package
 from tests.lab.container import ContainerPair
 from tests.lab.virtual_image import run
 
-pytestmark = pytest.mark.hours
+pytestmark = pytest.mark.rare
 DEFAULTS = f"pool: {container_root.DISKS}\naccel: tcg\nstop_timeout: 1\n"
 BOOT = 400  # seconds under tcg, on a busy machine
 

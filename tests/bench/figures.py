@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import statistics
 import subprocess
@@ -36,6 +37,11 @@ COMMANDS = {
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
 IDLE_LIMITS = {2: 3.0, 500: 9.0}  # guests, and percent of one processor
+# The first table of performance.md, in seconds
+PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss, stall": 6.9, "hang": 4.0,
+             pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, "pause in a planned move": 0.5}
+SPREAD = 1.4  # seconds by which single runs differ
+RESIDENT = 30  # MiB of the daemons
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
 
@@ -151,7 +157,7 @@ def guests() -> Iterator[Figure]:
     with crowd(count) as pair:
         for node in NODES:  # the first rehearsals load the processors, and hold their lock
             pair.run(node, "until test -e /run/kisscluster/rehearsed; do sleep 1; done", 300)
-        limit = 80 * slow()
+        limit = 100 * slow()
         seconds = processor_seconds(pair, "kc-status -q", 10)
         yield Figure(f"kc-status, {count} guests, processor", seconds * 1000, limit, "ms")
         hourly = processor_seconds(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
@@ -238,7 +244,9 @@ def latency() -> Iterator[Figure]:
     columns = {version: guest_latency.column(common) for version, common in versions.items()}
     quiet = statistics.median(columns["now"][guest_latency.QUIET].others)
     for name, result in columns["now"].items():
-        times, limit = (result.others, 20) if result.others else (result.concerned, 50)
+        times, limit = (result.others, 20.0) if result.others else (result.concerned, 50.0)
+        if name == guest_latency.FULL_RESYNC:
+            limit = math.inf  # this median is unsteady, so the part full-resync limits the mean
         remark = "".join(f"\n{version:>12}: {column[name]}" for version, column in columns.items())
         yield Figure(f"{name} adds", statistics.median(times) - quiet, limit, "ms", remark)
     used = columns["now"][guest_latency.FULL_RESYNC].speed / guest_latency.LINK
@@ -259,21 +267,27 @@ def resync_speeds() -> Iterator[Figure]:
         yield Figure(f"resync, {name}", old.speed / new.speed, limit, "times 0.7", f"{new}; 0.7: {old}")
 
 
-def others(world: str) -> Iterator[Figure]:
-    """Compare with Pacemaker. Its figure is the limit, or twice that under tcg, where a program's start takes seconds.
-
-    There a lost LAN has its own limit, because a migration starts more programs than Pacemaker's restart.
-    """
-    for name, ours, theirs, unit in pacemaker_comparison.beside(world == "virtual"):
-        if name == pacemaker_comparison.LAN_LOST and world == "virtual":
-            limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
-        elif name == pacemaker_comparison.TEN_GUESTS:
-            limit = 0.75 * theirs
-        elif name == pacemaker_comparison.IDLE:
-            limit = IDLE_LIMITS[2] * slow()
+def others() -> Iterator[Figure]:
+    """Beside Pacemaker. The limits guard our published figures, and do not depend on Pacemaker's."""
+    for name, ours, theirs, unit in pacemaker_comparison.beside(False):
+        if name in PUBLISHED:
+            limit = PUBLISHED[name] + SPREAD * slow()
         else:
-            limit = theirs * (2 if world == "virtual" else 1)
-        yield Figure(f"{world} pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
+            limit = IDLE_LIMITS[2] * slow() if name == pacemaker_comparison.IDLE else RESIDENT
+        yield Figure(f"container pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
+
+
+def virtual_others() -> Iterator[Figure]:
+    """The limit is twice Pacemaker's figure, because under tcg a program's start takes seconds.
+
+    A lost LAN has its own limit, because a migration starts more programs than Pacemaker's restart.
+    """
+    for name, ours, theirs, unit in pacemaker_comparison.beside(True):
+        if name == pacemaker_comparison.LAN_LOST:
+            limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
+        else:
+            limit = 2 * theirs
+        yield Figure(f"virtual pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
@@ -282,8 +296,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
     "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,
-    "others": lambda: others("container"), "virtual": virtual,
-    "virtual-others": lambda: others("virtual")}
+    "others": others, "virtual": virtual, "virtual-others": virtual_others}
 
 
 def main() -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import nullcontext
 from unittest import mock
 
@@ -10,6 +11,7 @@ import pytest
 from tests.bench import figures, pacemaker_comparison
 from tests.bench.figures import Figure
 from tests.lab.pair import Dot
+from tests.lint.project import text
 
 
 def test_benchmark_prints_results_above_their_limit_again_at_the_end(
@@ -40,12 +42,18 @@ def test_benchmark_times_a_failover_from_the_fault_but_counts_only_the_guests_pa
     assert values["pause in a planned move"] == pytest.approx(0.5)
 
 
-@pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
-def test_benchmark_prints_pacemakers_time_and_fails_if_kisscluster_is_slower(
-        monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
+@pytest.mark.parametrize(("ours", "theirs", "status"), [(4.2, 7.1, 0), (4.2, 3.9, 0), (6.5, 7.1, 1)])
+def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_become_slower(
+        monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], ours: float, theirs: float, status: int
 ) -> None:
-    monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])
+    monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [("hang", ours, theirs, "s")])
     monkeypatch.setattr(figures, "slow", lambda: 1.0)
     monkeypatch.setattr("sys.argv", ["bench", "others"])
     assert figures.main() == status
-    assert capsys.readouterr().out.endswith("; Pacemaker 6.80 s\n")
+    assert capsys.readouterr().out.endswith(f"; Pacemaker {theirs:.2f} s\n")
+
+
+def test_benchmark_guards_the_failover_times_that_the_manual_publishes() -> None:
+    table = text("docs/performance.md").partition("| fault, on containers |")[2].partition("\n\n")[0]
+    assert [float(ours) for ours in re.findall(r"(?m)^\|[^|]+\| ([\d.]+) s", table)] == [*figures.PUBLISHED.values()]
+    assert set(pacemaker_comparison.FAULTS) < set(figures.PUBLISHED)

@@ -107,9 +107,10 @@ def test_guest_with_an_added_volume_survives_a_pulled_cable_and_a_crash_of_its_q
     pair.both("lvcreate --yes --size=4m --name=web1_2 vg0 && drbdadm create-md --force web1/2")
     pair.run("node1", "kc-adjust web1")
     pair.run("node2", "drbdadm disconnect --force web1 && kc-adjust web1")
+    pair.wait(lambda: pair.run("node1", "drbdadm cstate web1").stdout.split() == ["Connected"] * 3,
+              30 * pair.slower, "all three volumes are connected")
+    pair.run("node1", "drbdadm new-current-uuid --clear-bitmap web1/2")
     play(pair, """
-within 10 web1 is Connected on node1
-type node1 drbdadm new-current-uuid --clear-bitmap web1/2
 within 10 healthy
 unplug node1 storage
 within 4 web1 is Outdated on node2

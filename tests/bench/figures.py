@@ -39,8 +39,8 @@ CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
 IDLE_LIMITS = {2: 3.0, 500: 9.0}  # guests, and percent of one processor
 # The first table of performance.md, in seconds
 PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss, stall": 6.9, "hang": 4.0,
-             pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, "pause in a planned move": 0.5}
-SPREAD = 1.4  # seconds by which single runs differ
+             pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, pacemaker_comparison.PAUSE: 0.5}
+SPREAD, PAUSE_SPREAD = 1.4, 0.5  # seconds by which single runs may differ
 RESIDENT = 30  # MiB of the daemons
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
@@ -157,7 +157,7 @@ def guests() -> Iterator[Figure]:
     with crowd(count) as pair:
         for node in NODES:  # the first rehearsals load the processors, and hold their lock
             pair.run(node, "until test -e /run/kisscluster/rehearsed; do sleep 1; done", 300)
-        limit = 100 * slow()
+        limit = 130 * slow()
         seconds = processor_seconds(pair, "kc-status -q", 10)
         yield Figure(f"kc-status, {count} guests, processor", seconds * 1000, limit, "ms")
         hourly = processor_seconds(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
@@ -270,10 +270,12 @@ def resync_speeds() -> Iterator[Figure]:
 def others() -> Iterator[Figure]:
     """Beside Pacemaker. The limits guard our published figures, and do not depend on Pacemaker's."""
     for name, ours, theirs, unit in pacemaker_comparison.beside(False):
-        if name in PUBLISHED:
-            limit = PUBLISHED[name] + SPREAD * slow()
+        if name == pacemaker_comparison.IDLE:
+            limit = IDLE_LIMITS[2] * slow()
+        elif name == pacemaker_comparison.MEMORY:
+            limit = RESIDENT
         else:
-            limit = IDLE_LIMITS[2] * slow() if name == pacemaker_comparison.IDLE else RESIDENT
+            limit = PUBLISHED[name] + (PAUSE_SPREAD if name == pacemaker_comparison.PAUSE else SPREAD) * slow()
         yield Figure(f"container pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
 

@@ -67,7 +67,7 @@ primitive {vm} systemd:guest-{vm} op monitor interval=10s
 location home-{vm} {vm} 50: node1
 location needs-lan-{vm} {vm} rule -inf: not_defined pingd or pingd lte 0
 """
-LAN_LOST = "LAN lost"
+LAN_LOST, PAUSE, MEMORY = "LAN lost", "pause in a planned move", "memory of the idle node's programs"
 GAP_BEGINS, GAP = 0.7, 1.7  # seconds
 
 
@@ -163,9 +163,9 @@ def measured(fresh: Fresh, move: str) -> Iterator[tuple[str, float, str]]:
         with fresh() as pair:
             yield fault, until_takeover(*moved(pair, strike)), "s"
     with fresh() as pair:
-        yield "memory of the idle node's programs", resident(pair), "MiB"
+        yield MEMORY, resident(pair), "MiB"
         # Clients reach the guest during a planned move, so only its pause counts
-        yield "pause in a planned move", longest_pause(*moved(pair, lambda pair: pair.run(HOME, move, SOON))), "s"
+        yield PAUSE, longest_pause(*moved(pair, lambda pair: pair.run(HOME, move, SOON))), "s"
 
 
 def moved(pair: Pair, strike: Callable[[Pair], object]) -> tuple[list[Dot], float]:

@@ -15,7 +15,7 @@ HEAD = r""".TH KISSCLUSTER-TROUBLE 7 {date} KISScluster
 kisscluster-trouble \- each problem that kc-status shows, and what to do
 .SH DESCRIPTION
 The pages that end in .md are in /usr/share/doc/kisscluster.
-To jump to a topic such as [state], type \fB/\(ha\ \ \ .state\fR and Enter."""
+To jump to a topic such as [state], type \fB/\(ha\ \ \ .state]\fR with three spaces, and Enter."""
 FOOT = """.SH SEE ALSO
 .BR kc\\-status (8),
 .BR kisscluster (7)"""

@@ -31,7 +31,7 @@ def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> N
 
 def test_manual_counts_the_scenarios_that_never_run_on_the_kernel() -> None:
     count = sum("virtual" not in scenario.worlds for scenario in load_all())
-    assert f"\n{count} scenarios run only in the simulator" in FAILURES_PAGE.with_name("limits.md").read_text()
+    assert f"Of the scenarios, {count} run only in the simulator" in FAILURES_PAGE.with_name("limits.md").read_text()
 
 
 def test_the_failures_page_has_fewer_than_5000_words() -> None:

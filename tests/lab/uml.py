@@ -26,6 +26,8 @@ OVERLAYS = {"": Path(__file__).with_name("uml_root"), "usr/lib/modules": MODULES
 # Each of its programs is a process of the host. They all end with the namespace.
 CONTAINED = ("unshare", "--pid", "--fork", "--kill-child", "sh", "-c", '"$@"; exit', "sh")
 PROBED, PROBE_SECONDS = b"programs run here", 60
+# A disk's flag. After a reset, the kernel can find its own lock from before, and then does not boot.
+NO_LOCK = "c"
 BANNER = "Linux version"
 SHARED = "shared"  # a node has this folder as /mnt
 FAILED = f"{SHARED}/failed"  # the folder that lab-fail-volumes reads
@@ -33,7 +35,7 @@ FAILED = f"{SHARED}/failed"  # the folder that lab-fail-volumes reads
 
 def kernel_command(folder: Path, root: Path) -> list[str]:
     return ["env", f"TMPDIR={folder}", *CONTAINED, KERNEL, f"mem={MEMORY}M", f"uml_dir={folder}",
-            f"ubd0={folder}/root.cow,{root}", "root=/dev/ubda", "rw", "con=null", "con0=null,fd:1"]
+            f"ubd0{NO_LOCK}={folder}/root.cow,{root}", "root=/dev/ubda", "rw", "con=null", "con0=null,fd:1"]
 
 
 @cache
@@ -120,7 +122,7 @@ class UmlPair(VirtualPair):
         command = [
             "taskset", "--cpu-list", str(processors[number % len(processors)]),
             *kernel_command(folder, self.roots[node]), f"hostfs={folder / SHARED}",
-            *(f"ubd{position}={folder}/{name}.raw" for position, name in enumerate(self.disks, 1)),
+            *(f"ubd{position}{NO_LOCK}={folder}/{name}.raw" for position, name in enumerate(self.disks, 1)),
             *(f"eth{position}=tuntap,{self.taps[node][network]},{mac(number, network)}"
               for position, network in enumerate(NETWORKS)),
             f"systemd.hostname={node}", f"systemd.machine_id={number:032x}", "systemd.show_status=0", "audit=0"]

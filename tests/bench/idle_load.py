@@ -72,7 +72,8 @@ def _node(base: Path, name: str, count: int, secret: str) -> FakeNode:
     for index in range(1, count + 1):
         vm = f"web{index}"
         put(node.etc / f"vm/{vm}.conf", f"node = {NODES[(index + 1) % 2]}\nmemory = 64\ncpus = 1\nbridge = br0")
-        resource = RESOURCE.format(vm=vm, disk=f"/dev/vg0/{vm}", minor=10 + index, port=7790 + index,
+        volume = f"  volume 0 {{ device minor {10 + index}; disk /dev/vg0/{vm}; meta-disk internal; }}"
+        resource = RESOURCE.format(vm=vm, volumes=volume, port=7790 + index,
                                    address1=STORAGE["node1"], address2=STORAGE["node2"])
         put(base / f"root/etc/drbd.d/{vm}.res", resource)
         roles = "Primary/Secondary" if vm in here else "Secondary/Primary"

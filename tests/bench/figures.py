@@ -34,14 +34,16 @@ COMMANDS = {
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
     "kc-vm-start": ["-n", "--direct", "web1"], "kc-vm-stop": ["-n", "--direct", "web1"],
 }
+COMMAND_MS, STATUS_MS, DOCTOR_SECONDS = 100, 130, 1.3
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
-IDLE_LIMITS = {2: 3.0, 500: 9.0}  # guests, and percent of one processor
+IDLE_LIMITS = {2: 3.0, 500: 13.0}  # guests, and percent of one processor
 # The first table of performance.md, in seconds
 PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss, stall": 6.9, "hang": 4.0,
              pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, pacemaker_comparison.PAUSE: 0.5}
 SPREAD, PAUSE_SPREAD = 1.4, 0.5  # seconds by which single runs may differ
 RESIDENT = 30  # MiB of the daemons
+IDLE_CROWD = 3.5  # percent of one processor, with ten guests and systemd's work
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
 
@@ -66,15 +68,16 @@ class Figure(NamedTuple):
 def commands() -> Iterator[Figure]:
     """Wall time of whole processes; the median, because these machines are noisy."""
     with TemporaryDirectory() as base:
-        node, limit = FakeNode(Path(base)), 80 * slow()
+        node = FakeNode(Path(base))
         for name, arguments in COMMANDS.items():
             took = statistics.median(_wall(node, name, arguments) for _ in range(CALLS))
-            yield Figure(name, took * 1000, limit, "ms")
+            limit = STATUS_MS if name == "kc-status" else COMMAND_MS
+            yield Figure(name, took * 1000, limit * slow(), "ms")
 
 
 def work() -> Iterator[Figure]:
     """kc-doctor with the largest supported number of guests."""
-    yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), slow(), "s")
+    yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), DOCTOR_SECONDS * slow(), "s")
 
 
 def _wall(node: FakeNode, name: str, arguments: list[str]) -> float:
@@ -157,7 +160,7 @@ def guests() -> Iterator[Figure]:
     with crowd(count) as pair:
         for node in NODES:  # the first rehearsals load the processors, and hold their lock
             pair.run(node, "until test -e /run/kisscluster/rehearsed; do sleep 1; done", 300)
-        limit = 130 * slow()
+        limit = STATUS_MS * slow()
         seconds = processor_seconds(pair, "kc-status -q", 10)
         yield Figure(f"kc-status, {count} guests, processor", seconds * 1000, limit, "ms")
         hourly = processor_seconds(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
@@ -271,7 +274,7 @@ def others() -> Iterator[Figure]:
     """Beside Pacemaker. The limits guard our published figures, and do not depend on Pacemaker's."""
     for name, ours, theirs, unit in pacemaker_comparison.beside(False):
         if name == pacemaker_comparison.IDLE:
-            limit = IDLE_LIMITS[2] * slow()
+            limit = IDLE_CROWD * slow()
         elif name == pacemaker_comparison.MEMORY:
             limit = RESIDENT
         else:

@@ -16,7 +16,7 @@ from tests.lint.project import text
 
 def test_benchmark_prints_results_above_their_limit_again_at_the_end(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """After an hour and a half, the earlier lines have scrolled away."""
+    """After three hours, the earlier lines have scrolled away."""
     slow, quick = Figure("30 guests", 38, 22, "s"), Figure("1 guest", 4, 5, "s")
     monkeypatch.setattr(figures, "PARTS", {"slow": lambda: iter([slow]), "quick": lambda: iter([quick])})
     monkeypatch.setattr("sys.argv", ["bench"])

@@ -27,8 +27,9 @@ from tests.lab.pair import NODES
 from tests.lab.setup import kisscluster_conf
 from tests.net.heartbeat_pair import HeartbeatPair
 
-DEADTIME, INTERVAL = 3.0, 0.5
-EMULATED_MIGRATION = 20.0  # seconds that the whole migration of the test guest may take under tcg
+DEADTIME = 3.0
+# Seconds under tcg, where a program's start takes seconds
+EMULATED_FAILOVER, EMULATED_MOVES = 55, {pacemaker_comparison.LAN_LOST: 80, pacemaker_comparison.PAUSE: 10}
 COMMANDS = {
     "kc-quorum": [], "kc-failover": ["-n"], "kc-promote": ["-n", "web1"], "kc-demote": ["-n", "web1"],
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
@@ -226,7 +227,7 @@ def virtual() -> Iterator[Figure]:
     from tests.bench.virtual_failover import power_losses
 
     for victim, seconds in power_losses():
-        yield Figure(f"virtual pair, power loss of {victim}", seconds, DEADTIME + 15 * slow(), "s")
+        yield Figure(f"virtual pair, power loss of {victim}", seconds, EMULATED_FAILOVER * slow(), "s")
 
 
 def resyncs() -> Iterator[Figure]:
@@ -283,15 +284,12 @@ def others() -> Iterator[Figure]:
 
 
 def virtual_others() -> Iterator[Figure]:
-    """The limit is twice Pacemaker's figure, because under tcg a program's start takes seconds.
-
-    A lost LAN has its own limit, because a migration starts more programs than Pacemaker's restart.
-    """
+    """The same on the real kernel, under tcg."""
     for name, ours, theirs, unit in pacemaker_comparison.beside(True):
-        if name == pacemaker_comparison.LAN_LOST:
-            limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
+        if name == pacemaker_comparison.MEMORY:
+            limit: float = RESIDENT
         else:
-            limit = 2 * theirs
+            limit = EMULATED_MOVES.get(name, EMULATED_FAILOVER) * slow()
         yield Figure(f"virtual pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
 

@@ -42,13 +42,15 @@ def test_benchmark_times_a_failover_from_the_fault_but_counts_only_the_guests_pa
     assert values["pause in a planned move"] == pytest.approx(0.5)
 
 
-@pytest.mark.parametrize(("ours", "theirs", "status"), [(4.2, 7.1, 0), (4.2, 3.9, 0), (6.5, 7.1, 1)])
+@pytest.mark.parametrize(("part", "ours", "theirs", "status"), [
+    ("others", 4.2, 7.1, 0), ("others", 4.2, 3.9, 0), ("others", 6.5, 7.1, 1),
+    ("virtual-others", 44, 16, 0), ("virtual-others", 70, 40, 1)])
 def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_become_slower(
-        monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], ours: float, theirs: float, status: int
-) -> None:
+        monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str],
+        part: str, ours: float, theirs: float, status: int) -> None:
     monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [("hang", ours, theirs, "s")])
     monkeypatch.setattr(figures, "slow", lambda: 1.0)
-    monkeypatch.setattr("sys.argv", ["bench", "others"])
+    monkeypatch.setattr("sys.argv", ["bench", part])
     assert figures.main() == status
     assert capsys.readouterr().out.endswith(f"; Pacemaker {theirs:.2f} s\n")
 

@@ -69,11 +69,11 @@ class Figure(NamedTuple):
 def commands() -> Iterator[Figure]:
     """Wall time of whole processes; the median, because these machines are noisy."""
     with TemporaryDirectory() as base:
-        node = FakeNode(Path(base))
+        node, slower = FakeNode(Path(base)), slow()
         for name, arguments in COMMANDS.items():
             took = statistics.median(_wall(node, name, arguments) for _ in range(CALLS))
             limit = STATUS_MS if name == "kc-status" else COMMAND_MS
-            yield Figure(name, took * 1000, limit * slow(), "ms")
+            yield Figure(name, took * 1000, limit * slower, "ms")
 
 
 def work() -> Iterator[Figure]:

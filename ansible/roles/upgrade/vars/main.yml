@@ -25,7 +25,8 @@ upgrade_obstacles: >-
 upgrade_repository: "{{ kisscluster_repository | default('') }}"
 upgrade_repository_key: "{{ kisscluster_repository_key | default('') }}"
 # The version of kisscluster that the node has after apt's upgrade, before a package file is installed
-upgrade_version: "{{ upgrade_choice.version | default(upgrade_versions.installed, true) }}"
+# With jinja2_native, Ansible would read 0.10 as the number 0.1
+upgrade_version: "{{ upgrade_choice.version | default(upgrade_versions.installed, true) | string }}"
 # A dry run has not updated apt's lists, so apt may not know the chosen version
 upgrade_pinned: kisscluster={{ upgrade_versions.installed if ansible_check_mode else upgrade_version }}
 upgrade_packages: >-

@@ -79,8 +79,9 @@ def _still_here(facts: list[VmFacts]) -> set[str]:
 
 
 def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving: set[str]) -> set[str]:
-    """The `leaving` guests for which the peer has no memory, by their order."""
-    left, waiting = room_on_peer(local, vms, facts), leaving & _still_here(facts)
+    """The `leaving` guests for which the peer has no memory, by their order. One that is being stopped needs none."""
+    left = room_on_peer(local, vms, facts)
+    waiting = leaving & _still_here([vm for vm in facts if not vm.down])
     out = set()
     for vm in [vm for vm in vms if vm.name in waiting]:
         if memory.least(vm.memory) > left:

@@ -37,3 +37,5 @@ def test_guest_does_not_migrate_if_the_guests_before_it_use_up_the_peers_free_me
     vms = [node1.guest("a", 2048), node1.guest("b", 2048), node1.guest("c", 512)]
     facts = [f.vm(f.PRIMARY, running=True)._replace(name=vm.name) for vm in vms]
     assert without_room(node1.local, vms, facts, {"a", "b", "c"}) == staying
+    facts[0] = facts[0]._replace(stopped=True)
+    assert not without_room(node1.local, vms, facts, {"a", "b", "c"}), "a guest that is being stopped needs no room"

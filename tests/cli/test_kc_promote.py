@@ -39,33 +39,6 @@ def test_promote_of_a_disconnected_disk_waits_until_the_peer_releases_it(node: F
     assert node.ahead("web1").exists()
 
 
-def lose_served_peer(node: FakeNode) -> None:
-    """The peer has used this copy. This node has forgotten its reports, as after a reboot."""
-    node.links(DEAD)
-    node.drbd("web1", DISCONNECTED)
-    node.ahead("web1").parent.mkdir(exist_ok=True)
-    node.ahead("web1").touch()
-    node.answer("drbdadm", "get-gi", "echo 0000000000002000:0000000000001000:0:0:1:1:0:0:0:0")
-
-
-@pytest.mark.parametrize(("status", "renewals"), [(0, 1), (11, 0)])
-def test_copy_that_the_peer_has_used_gets_a_new_identifier_only_with_its_promotion(
-        node: FakeNode, status: int, renewals: int) -> None:
-    lose_served_peer(node)
-    node.answer("drbdadm", "primary", f"exit {status}")
-    node.call("kc-promote", "web1")
-    calls = node.called()
-    assert "drbdadm primary web1" in calls and calls.count("drbdadm new-current-uuid web1/0") == renewals
-
-
-@pytest.mark.parametrize("verb", ["dump", "new-current-uuid"])
-def test_guest_that_ran_without_a_disk_is_promoted_even_if_it_gets_no_new_identifier(node: FakeNode, verb: str) -> None:
-    lose_served_peer(node)
-    node.answer("drbdadm", verb, "exit 10")
-    done = node.call("kc-promote", "web1")
-    assert done.returncode == 0 and f"drbdadm {verb}" in done.stderr and "drbdadm primary web1" in node.called()
-
-
 def test_promote_after_the_peers_death_needs_a_record_that_the_disks_were_in_sync(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)

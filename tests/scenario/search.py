@@ -32,6 +32,7 @@ DOUBLE = 0.3  # of the others there: two faults that stay
 NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
 PLANNED = 0.15  # of the other runs: planned work alone
 FAILED_DISK = 0.2  # of the rest: a guest leaves its failed disk
+OLD_INSTANCE = 0.3  # of those: its node falls silent, and returns when the guest has ended on the peer
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -96,9 +97,10 @@ class Searcher:
 
     def from_a_failed_disk(self, at_site: bool) -> Found | None:
         rng = self.rng
+        moves = random_faults.EVERY_MOVE if at_site else random_faults.MOVES
+        steps = episodes.old_instance(rng) if rng.random() < OLD_INSTANCE else episodes.failed_disk(rng, moves)
         if at_site:
-            return self.on_servers(episodes.failed_disk(rng, random_faults.EVERY_MOVE), rng.choice(list(SITES)))
-        steps = episodes.failed_disk(rng, random_faults.MOVES)
+            return self.on_servers(steps, rng.choice(list(SITES)))
         return self.attempt(steps, rng.getrandbits(32), rng.choice((0.0, 0.0, 0.3, 1.0)), rng.randrange(BASES))
 
     def at_a_site(self) -> Found | None:

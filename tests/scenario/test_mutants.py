@@ -57,5 +57,5 @@ def test_every_safety_rule_has_a_deliberate_bug_in_the_mutation_tests() -> None:
     rules = re.findall(r"^### (.*)$", SAFETY.read_text(), re.MULTILINE)
     numbers = {int(mutant.name[:2]) for mutant in MUTANTS}
     assert set(rules) == {*RULES.values(), *ON_THE_KERNEL}
-    assert {number for number in numbers if number < 30} == set(RULES)
+    assert {number for number in numbers if number < 30} <= set(RULES) <= numbers
     assert {file.stem for file in FOUND.glob("*.txt")} == {mutant.name for mutant in MUTANTS}

@@ -22,7 +22,7 @@ ONE_VOLUME = (
 TWO_VOLUMES = (
     "crash 1 writing; boot 1; migrate 1; cut; secondary 1; answer 0 4; write 0; mend",
     "fail 0; cut; write 0; mend; repair 0",
-    "fail 0; cut writing; takeover 1; write 1; secondary 1; mend; crash 0; repair 0",
+    "fail 0; cut writing; takeover 1; write 1; secondary 1; mend; crash 0; repair 0; connect 1",
 )
 PLANTED = {
     "a lost peer renews no identifier": (model, "_has_lost_contact", lambda *_: False),

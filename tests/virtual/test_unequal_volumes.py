@@ -29,9 +29,6 @@ STATES = {
     "not detached yet": (
         f"type node1 systemctl mask kc-outdate@web1 && sync\n{FAIL}",
         "mend disk node1 web1\ntype node1 systemctl unmask kc-outdate@web1\n"),
-    "own copy resyncs": (
-        f"{FAIL}within 2 web1 is Diskless on node1\ntype node2 drbdadm pause-sync web1/0\nmend disk node1 web1\n"
-        + ONE_RESYNCS.format("node1"), RESUME.format("node2")),
     "second copy resyncs": (
         "type node1 drbdadm pause-sync web1/0\ntype node2 drbdadm invalidate web1/0\n" + ONE_RESYNCS.format("node2"),
         RESUME.format("node1")),
@@ -44,11 +41,11 @@ FAULTS = {
 }
 # Where web1 runs during the fault, by the node with the whole copy
 MEANWHILE = {"node1": {"cable": "node1", "node2": "node1"}, "node2": {"node1": "node2"}}
-# Scenarios have the other faults after a detach
-CASES = [(state, fault) for state in STATES for fault in FAULTS if state != "failed" or fault == "both"]
-# `make worlds` plays each state and each fault once. During a resync, the node with the only whole copy dies.
-MAIN = {("failed", "both"), ("not detached yet", "cable"), ("own copy resyncs", "node2"),
-        ("second copy resyncs", "node1")}
+# Scenarios have the other faults after a detach. The peer's reboot before a detach has a test of its own.
+CASES = [(state, fault) for state in STATES for fault in FAULTS
+         if (state != "failed" or fault == "both") and (state, fault) != ("not detached yet", "node2")]
+# `make worlds` plays each state once. During a resync, the node with the only whole copy dies.
+MAIN = {("failed", "both"), ("not detached yet", "cable"), ("second copy resyncs", "node1")}
 
 
 @pytest.fixture
@@ -68,6 +65,23 @@ def test_guest_survives_a_second_fault(shared, play, state, fault):
          f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
          f"within 20 web1 runs on one\nwithin 20 node1 sees storage=up,starting=no\n"
          f"{end}within 30 healthy\n")
+
+
+def test_guest_on_a_partly_failed_copy_stays_frozen_after_the_peers_reboot_until_its_node_is_reset(shared, play):
+    pair = shared.take(any_config=True)
+    play(pair, f"""{STATES["not detached yet"][0]}power off node2
+within 3 web1 is frozen on node1
+within 15 web1 is StandAlone on node1
+power on node2
+within 20 node1 says only a part of its disk is good on node1
+type node1 [107] kc-adjust web1
+for 8 web1 is frozen on node1
+power off node1
+within 10 web1 runs on node2
+power on node1
+within 20 node1 sees storage=up,starting=no
+{STATES["not detached yet"][1]}within 30 healthy
+""")
 
 
 def test_rebooted_peer_gets_the_frozen_write_to_a_later_volume(shared, play):

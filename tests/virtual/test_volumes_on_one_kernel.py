@@ -65,6 +65,23 @@ def test_promotion_makes_all_volumes_primary_or_none():
     assert one_kernel.run(script) == 2 * promoted + 2 * refused
 
 
+@pytest.mark.long
+def test_guest_gets_no_partly_good_copy_and_such_a_copy_confirms_no_write():
+    script = """
+        # kc-adjust leaves a repaired disk detached under the guest, and kc-promote refuses the copy afterwards
+        fresh; drbdadm primary r1; drbdadm pause-sync r2/0; drbdadm detach r1; write 1 0 1; touch $VAR/ahead/r2
+        kc 1 kc-adjust; echo = $(drbdadm dstate r1)
+        drbdadm secondary r1; kc 1 kc-adjust; await 2 UpToDate/UpToDate; kc 1 kc-promote
+        # A tool may use it. The peer loses power under its write, and boots
+        drbdadm primary r1; ip link set lo down
+        (printf new | dd of=/dev/drbd10 bs=4k conv=sync oflag=direct status=none && echo = confirmed) &
+        await 4 cs:WFConnection; drbdadm down r2; ip link set lo up; kc 1 kc-adjust
+        drbdadm adjust r2; kc 1 kc-adjust; echo = $(drbdadm cstate r1); data 2
+    """
+    assert one_kernel.run(script) == ["exit 107", "Diskless/UpToDate Diskless/UpToDate", "exit 0", "exit 75",
+                                      "exit 107", "exit 107", "StandAlone StandAlone", "data node1 node1"]
+
+
 @pytest.mark.hours
 def test_newest_copy_with_a_failed_volume_overwrites_no_part_of_the_older_one():
     script = """

@@ -22,7 +22,7 @@ from kisscluster.cluster.act.flags import clear_failure, renew_generation, set_f
 from kisscluster.cluster.act.markers import claim
 from kisscluster.cluster.act.stopping import power_off, report_power_cut, stop_duration, wait_until_stopped
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
-from kisscluster.cluster.decide.promote import Promotion, verdict
+from kisscluster.cluster.decide.promote import Promotion, verdict_for_tools
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, facts_of, read_flag
@@ -150,7 +150,7 @@ def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
 
 
 def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
-    """Promote the disk by the same rules as for a guest's start. No other process may have it open."""
+    """Promote the disk, also if only the peer's copy is good. No other process may have it open."""
     call.progress(f"{vm.name}: waiting for its disks")
     for kind in ("vm", "promote"):  # also cancels jobs that systemd has queued
         wait_for(call.runner, "stop", unit(kind, vm.name), ROLE_TIMEOUT)
@@ -158,7 +158,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
     with call.locked(Lock.GUEST.of(vm.name)):
         while True:
             node, facts = facts_of(local, vm)
-            found = verdict(node, facts._replace(unfinished=""))
+            found = verdict_for_tools(node, facts)
             why, status = found.reason, drbd.REFUSED
             if call.dry and (node.alive or found.kind != Promotion.CLAIM):  # only a living peer can yield
                 drbd.primary(call.runner, vm.name)

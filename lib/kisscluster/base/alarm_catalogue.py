@@ -390,6 +390,8 @@ ALARMS = {
     "apart:standalone": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", ADJUST),
     "apart:unreachable": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", "",
         "check the firewalls"),
+    "apart:old_instance": Row(CRITICAL, "its disk is not mirrored: the peer still has its old, frozen instance", "",
+        "reset the peer, unless it does so by itself within a minute"),
     "apart:no_resync": Row(CRITICAL, "its disk is not mirrored: the copy on {node} is {state}, and no resync starts",
         "", "do not reconnect them: see /usr/share/doc/kisscluster/trouble.md"),
     "resync:running": Row(WARNING, "its copy on {node} is being brought up to date", topic=MIRROR),
@@ -406,12 +408,15 @@ ALARMS = {
         topic=OUTAGE),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
+    "frozen:partly_good": Row(CRITICAL, "its writes stay frozen: only a part of its disk is good on this node, and the "
+        "peer has rebooted", "", "reset this node: first read `frozen` in /usr/share/doc/kisscluster/trouble.md"),
     "frozen:peer_may_run": Row(CRITICAL, *MAY_RUN),
     "frozen:old_copy": Row(CRITICAL, *ACCEPT),
     "frozen:unsure": Row(CRITICAL, *ACCEPT),
 
     # A guest
     "down:pending": Row(CRITICAL, "not running: {reason}", "", "{advice}", topic=OUTAGE),  # mostly from pending/VM
+    "down:good_copy": Row(CRITICAL, "not running: its only good copy is on {node}, and {reason}", "", "{advice}"),
     "down:no_disk": Row(CRITICAL, "not running: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
     "down:first_copy": Row(CRITICAL, "not running: its disk was not declared the first copy",

@@ -246,7 +246,7 @@ class Var:
 
     # The copies of a guest's disk
     AHEAD = VarFolder("ahead").by("markers", durable=True)
-    SERVING = VarFolder("serving").by("markers", durable=True)  # read by drbd/drbdadm
+    TAKEOVER = VarFolder("takeover").by("markers", durable=True)
     SPLIT_BRAIN = VarFolder("split-brain").by("DRBD", durable=True)
     SAME = VarFolder("same").by("periodic")
 

@@ -23,6 +23,7 @@ from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, zeroing
@@ -161,8 +162,19 @@ class Actor:
         close_ports(call.runner, self.local.config)
         cut_resync.begin_anew(call, name).checked(f"drbdadm invalidate {name}")
         with call.locked(Lock.GUEST.of(name)):  # between two volumes, kc-outdate would detach the first again
+            self._check_may_adjust(name)
             change(call, "drbdadm", "adjust", name)
         self.local.run.remove(note)
+
+    def _check_may_adjust(self, name: str) -> None:
+        """`drbdadm adjust` attaches and connects. An older node may have planned, so the step checks both itself."""
+        node = state_files.node_facts(self.local)
+        vm = state_files.vm_facts(self.local, name, "", node=node)
+        if why := attach_refusal(node, vm):
+            raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
+        if must_not_connect(node, vm):
+            why = "its disk must stay disconnected while the peer may still use its own: bring the peer back first"
+            raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
 
     def _down(self, name: str) -> None:
         """A faster peer is already back with a further volume, and then refuses to let this node disconnect.

@@ -16,7 +16,7 @@ from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import drbd, markers
-from kisscluster.cluster.act.disk_role import demote
+from kisscluster.cluster.act.disk_role import demote, keep_old_instance_out
 from kisscluster.cluster.act.flags import clear_failure, renew_generation
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import load_node
@@ -178,6 +178,7 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         markers.set_ahead(call, local, name)
         await_end_of_yield(call, local, name)
+        keep_old_instance_out(call, local, case.vm)
         if must_force(case.facts) and case.facts.has_several_volumes:
             # DRBD forgets the shared identifier of the first volume that is forced, which later costs a full resync
             sizes = kernel.sizes(name)

@@ -8,8 +8,9 @@ from kisscluster.base.state_names import Lock, Var
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import cut_resync, drbd, markers
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.cluster.decide.safety_rules import must_not_connect
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 TRIES = 3
 STOP_MARGIN = 30.0  # seconds in addition to the guest's stop_timeout
@@ -64,9 +65,9 @@ def _check(ended: Completed, what: str) -> None:
 
 
 def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
-    """Let the peer resync from this copy."""
+    """Let the peer resync from this copy. While it may still have an old instance, a later tick connects."""
     with call.locked(Lock.GUEST.of(vm.name)):
         call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
-        disk = kernel.read().get(vm.name)
-        if call.dry or disk is None or not disk.connected:
+        node, facts = facts_of(local, vm)
+        if call.dry or not (facts.connected or must_not_connect(node, facts)):
             drbd.connect(call.runner, vm.name)

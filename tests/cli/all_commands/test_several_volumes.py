@@ -32,6 +32,7 @@ def test_promote_takes_back_what_it_cannot_complete(node):
 @pytest.mark.parametrize("alive", [True, False])
 def test_living_peer_cannot_connect_during_a_promotion(node, alive):
     node.volume_states("web1", DISCONNECTED, DISCONNECTED)
+    node.answer("drbdadm", "get-gi", "echo 0000000000002000:0:0:0:1:1:0:0:0:0")
     node.facts({"peer/yields/web1": ""} if alive else {"links": DEAD, "even/web1": ""})
     assert node.call("kc-promote", "web1").returncode == 0
     assert changes(node) == (["disconnect web1", "primary web1", "connect web1"] if alive else ["primary web1"])
@@ -102,24 +103,13 @@ def test_source_of_a_half_finished_resync_continues_without_its_peer(node):
     assert node.call("kc-fence-peer", "--dry-run", "web1").returncode == 5
 
 
-def test_copy_that_serves_the_peers_guest_accepts_a_resync_until_drbd_finds_a_split_brain(node):
+def test_marker_serving_of_an_older_release_permits_no_resync(node):
     put(node.base / "sbin/drbdadm", '#!/bin/sh\ntest "$1" != before-resync-target')
     (node.base / "sbin/drbdadm").chmod(0o755)
-
-    def handler(name="before-resync-target"):
-        environment = node.environment() | {"KC_ROOT": str(node.base)}
-        return subprocess.run([DRBDADM_WRAPPER, name, "minor-111"], env=environment, check=False).returncode
-
-    serves = "Connected Secondary/Primary UpToDate/Diskless r"
-    node.volume_states("web1", serves, SECONDARY)
-    assert handler() == 1
-    node.call("kc-failover")
-    assert handler() == 0
-    node.volume_states("web1", serves, "SyncTarget Secondary/Primary Inconsistent/UpToDate r")
-    node.call("kc-failover")
-    assert node.ahead("web1").exists()
-    handler("initial-split-brain")
-    assert handler() == 1
+    node.volume_states("web1", SECONDARY, SECONDARY)
+    put(node.lib / "serving/web1", "")
+    environment = node.environment() | {"KC_ROOT": str(node.base)}
+    assert subprocess.run([DRBDADM_WRAPPER, "before-resync-target", "minor-111"], env=environment).returncode == 1
 
 
 @pytest.fixture
@@ -207,7 +197,14 @@ def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node,
     assert changes(node) == calls
 
 
-def test_housekeeping_wakes_the_requests_of_a_guest_without_a_disk(node):
+@pytest.mark.parametrize(("busy", "woken"), [(0, "01"), (1, "1"), (2, "")])
+def test_housekeeping_wakes_only_the_detached_volumes_that_have_no_open_request(node, busy, woken):
     node.volume_states("web1", FAILED, FAILED)
+    put(node.base / "proc", (node.base / "proc").read_text().replace("ap:0", "ap:3", busy))
     node.call("kc-housekeeping")
-    assert changes(node) == ["detach web1"]
+    assert changes(node) == [f"detach web1/{volume}" for volume in woken]
+
+
+def test_outdate_reports_a_detached_copy_as_such(node):
+    node.volume_states("web1", FAILED, PRIMARY)
+    assert node.call("kc-outdate", "web1").stdout == "vm=web1 outdated=no detached=yes\n"

@@ -172,7 +172,8 @@ class KernelNode(Node):
         if volumes := kernel.marked_volumes(self.name):
             drbd.resync_marked(self, self.name, volumes)
         elif state.writable and state.connected and state.is_detached:
-            drbd.wake_requests(self, self.name)
+            for volume in kernel.idle_volumes(self.name):
+                drbd.wake_requests(self, volume)
         else:
             return False
         return True

@@ -84,7 +84,9 @@ class Node(ABC):
             for volume, line in enumerate(drbd.generation(self, self.name).stdout.split()):
                 if was_cut_in_resync(line):
                     drbd.invalidate(self, f"{self.name}/{volume}")
-        return drbd.adjust(self, self.name, disconnect).status
+        if disconnect:
+            drbd.disconnect(self, self.name)
+        return drbd.adjust(self, self.name).status
 
     def promote(self, answer: int, force: bool) -> int:
         was_ahead, self.promotion_answer = self.ahead, answer
@@ -207,7 +209,8 @@ class Pair(ABC):
                 node.has_algorithm = False
                 return drbd.verify_alg(node, node.name, "").status
             case "takeover":
-                return node.promote(4, force=False) or drbd.renew_identifier(node, node.name).status
+                drbd.disconnect_from_primary(node, node.name)
+                return node.promote(4, force=False)
             case "migrate":
                 drbd.two_primaries(node, node.name, True)
                 return node.promote(answer, force=False)

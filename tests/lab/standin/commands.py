@@ -182,8 +182,8 @@ async def _create_md(daemon: Daemon, name: str, options: Sequence[str]) -> None:
 async def _new_current_uuid(daemon: Daemon, name: str, options: Sequence[str]) -> None:
     device = _up(daemon, name)
     if "--clear-bitmap" not in options:
-        device.settle(device.state.renew())
-    elif _disk(name, options) == device.config.disk:  # the others are good with the first
+        raise Refused(1, "the stand-in knows new-current-uuid only with --clear-bitmap")
+    if _disk(name, options) == device.config.disk:  # the others are good with the first
         device.skip_sync()
 
 
@@ -214,7 +214,14 @@ async def _detach(daemon: Daemon, name: str, _options: Sequence[str]) -> None:
 
 
 async def _attach(daemon: Daemon, name: str, _options: Sequence[str]) -> None:
-    _up(daemon, name).attach()
+    """The stand-in has no resource without a disk, so this also does the work of new-resource and new-minor."""
+    device = daemon.devices.get(name) or daemon.up(config.load(name))
+    if device.state.disk is Disk.DISKLESS:
+        device.attach()
+
+
+async def _prepare_attach(_daemon: Daemon, _name: str, _options: Sequence[str]) -> None:
+    pass
 
 
 async def _status(daemon: Daemon, name: str, _options: Sequence[str]) -> str:
@@ -254,4 +261,5 @@ COMMANDS: dict[str, Command] = {
     "new-current-uuid": _new_current_uuid, "resize": _resize, "get-gi": _get_gi, "show-gi": _get_gi,
     "dump-md": _dump_md, "detach": _detach, "attach": _attach, "status": _status,
     "wait-connect": _wait_connect, "invalidate": _invalidate, "verify": _verify,
+    "new-resource": _prepare_attach, "new-minor": _prepare_attach,
 }

@@ -452,14 +452,6 @@ class Resource:
         """Declare our copy bad by hand."""
         return self._change(disk=disk)
 
-    def renew(self) -> list[Effect]:
-        """[new-current-uuid]"""
-        if self.conn is not Conn.STANDALONE or not self.has_disk:
-            raise Refused(10, "Failure: (151) Need to be StandAlone")
-        self.meta.set_bitmap(0)
-        self._new_id()
-        return []
-
     def skip_sync(self, identifier: int) -> list[Effect]:
         """Both copies are declared good [new-current-uuid --clear-bitmap]."""
         if not self.linked or (self.disk, self.peer_disk) != (Disk.INCONSISTENT, Disk.INCONSISTENT):

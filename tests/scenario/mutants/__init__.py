@@ -120,10 +120,14 @@ def at_once(runner: Any, is_frozen: Any) -> None:
     runner.put("/proc/sysrq-trigger", "b")
 
 
+def as_if_good(vm: Any) -> Any:
+    return vm._replace(me=vm.me._replace(drbd=vm.me.drbd._replace(disk="UpToDate"))) if vm.connected else vm
+
+
 NO = answers(lambda right, *_: False)
 HOME = hears(lambda kind, node, vm: (kind, node, vm._replace(me=vm.me._replace(drbd=None, ahead=False), peer=Copy())))
 
-# The rules of docs/data-safety.md, by the numbers of the mutants that lack them; from 30 on: other planted bugs
+# The rules of docs/data-safety.md, by the numbers of the mutants that lack them; other numbers are other planted bugs
 RULES = {
     1: "One line", 2: "New facts only", 3: "Hold without quorum", 4: "Lost is not gone", 5: "The good copy first",
     6: "Give up only what the other can take", 7: "Even by both reports", 8: "Even by both reports",
@@ -134,7 +138,8 @@ RULES = {
     21: "The survivor keeps its guest", 22: "Not in step", 24: "New facts only",
     25: "Good beside a failed disk is not good", 27: "Mark first, check second",
     23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
-    28: "One machine is the peer", 29: "Missing permits no write"}
+    28: "One machine is the peer", 29: "Missing permits no write",
+    88: "No guest on a partly good copy", 89: "An old instance never writes again"}
 
 MUTANTS = [
     Mutant("01-links-are-read-twice", "the peer's state and the ping address are read at different times", {
@@ -360,4 +365,19 @@ MUTANTS = [
     Mutant("98-a-visible-mark-counts-as-synced", "a handler relies on the `ahead` of one that was killed", {
         "cluster.act.markers.set_ahead": becomes(
             lambda call, local, name: call.write(local.state, Var.AHEAD / name, ""))}),
+    Mutant("05-a-start-on-an-incomplete-copy", "a guest starts on any connected copy", {
+        "cluster.decide.promote.verdict": hears(lambda node, vm: (node, as_if_good(vm))),
+        "cluster.decide.plan.awaits_guest": hears(lambda decision, node, vm: (decision, node, as_if_good(vm))),
+        "cluster.commands.kc_vm_start.disk_refusal": answers(lambda *_: "")}),
+    Mutant("05-a-restart-on-a-failed-disk", "systemd restarts a crashed QEMU on any disk", {
+        "cluster.commands.kc_vm_start.disk_refusal": answers(lambda *_: "")}),
+    Mutant("88-attach-under-a-guest", "a repaired disk is attached under a guest with several volumes", {
+        "cluster.decide.safety_rules.attach_refusal": answers(lambda *_: "")}),
+    Mutant("88-a-rebooted-peer-unfreezes-half-a-copy", "a frozen guest on a partly good copy connects to any peer", {
+        "cluster.decide.safety_rules.must_stay_frozen": NO}),
+    Mutant("89-a-takeover-stays-connectable", "a takeover leaves DRBD waiting for the old instance", {
+        "cluster.act.disk_role.keep_old_instance_out": becomes(lambda call, local, vm: False)}),
+    Mutant("89-a-boot-forgets-the-takeover", "a survivor connects after its boot, whatever the peer reports", {
+        "cluster.decide.safety_rules.may_have_old_instance": answers(
+            lambda right, node, vm: right and vm.me.drbd is not None)}),
 ]

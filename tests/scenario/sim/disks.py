@@ -79,6 +79,7 @@ class Side:
         self.unacknowledged: dict[int, Callable[[bool], object]] = {}
         self.asking: Task | None = None
         self.announced: tuple[Role, Disk] | None = None
+        self.attaches = 0  # each reaches the peer at once, and so voids the states that are still on their way
 
     @property
     def peer(self) -> Side:
@@ -139,8 +140,8 @@ class Side:
             self.outdated = self.mirror.clock.now
         announced = (state.role, state.disk)
         if self.linked_to and announced != self.announced:
-            self.announced = announced
-            self._send(lambda peer: peer._peer_is(*announced))
+            self.announced, attaches = announced, self.attaches
+            self._send(lambda peer: attaches == self.attaches and peer._peer_is(*announced))
         if state.renewed:
             current = state.meta.current
             self._send(lambda peer: peer._peer_is(*announced, current))
@@ -371,7 +372,7 @@ class Side:
         else:
             self.settle(self.state.outdate())
 
-    def adjust(self, life: Life) -> None:
+    def adjust(self, life: Life, connects: bool = True) -> None:
         """`drbdadm adjust`: up, and connected or looking for the peer; it attaches first, and where that fails ends."""
         if self.state is None:
             self.up(life)
@@ -381,6 +382,8 @@ class Side:
         stood_alone = state.conn is Conn.STANDALONE
         try:
             self.attach()
+            if not connects:
+                return
             if stood_alone:
                 self.settle(state.connect(options=OPTIONS))
             elif state.options != OPTIONS:
@@ -421,7 +424,7 @@ class Side:
             mine, its = state.hello(), peer.need().hello()
             theirs = peer.need().meet_disk(mine)
             ours = state.meet_disk(its) if peer.need().linked and peer.need().peer_disk else []
-            self.announced = None
+            self.announced, self.attaches = None, self.attaches + 1
             self.mirror.after_handshake({self: ours, peer: theirs})
 
     def reattach(self) -> None:

@@ -32,8 +32,8 @@ def _carry_out(side: Side, life: Life, words: tuple[str, ...]) -> str | None:
             return side.settle(side.need().connect("--discard-my-data" in options, OPTIONS))
         case ("net-options", option):
             return side.allow_two_primaries(option.endswith("=yes"))
-        case ("new-current-uuid",):
-            return side.settle(side.need().renew())
+        case ("attach",):
+            return side.adjust(life, connects=False)
         case ("get-gi",):
             if side.broken:
                 raise Refused(20, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")

@@ -25,6 +25,10 @@ WEIGHTS = {"unplug": 14, "stop": 8, "hang disk": 5, "kc-standby": 5, "reboot": 5
            "pings": 3, "rehearsal": 3, "variables": 2}
 REASONS = ("type node1 kc-migrate web1", "type node1 kc-standby on", "reboot node1", "unplug node1 production")
 MIGRATION_CHANGES = 75  # moments at which a state changes, from the disk's failure to the end of a short migration
+SILENCES = ([Move("hang node1", "wake node1")],
+            [Move(f"unplug node1 {network}", f"plug node1 {network}") for network in ("storage", "production")])
+ENDS = (["type node2 kc-vm-stop web1"], ["end node2 qemu web1"], ["kill node2 qemu web1"], ["reboot node2"],
+        ["power off node2", "power on node2"], ["type node2 kc-vm-stop web1", "reboot node2"])
 RECURRING = ("unplug", "drop", "hang", "switch")
 
 
@@ -106,6 +110,19 @@ def failed_disk(rng: random.Random, moves: list[Move]) -> list[Draw]:
     steps.append(Draw(0.0, rng.randrange(1, MIGRATION_CHANGES), rng.choice(AFTER), move.fault))
     lasts = about(rng, LASTS)
     return [*steps, Draw(lasts, 0, 0.0, move.repair)] if move.repair and lasts < inf else steps
+
+
+def old_instance(rng: random.Random) -> list[Draw]:
+    """web1 has no good copy when its node falls silent. It boots and ends on the peer, and that node returns."""
+    steps = [Draw(0.0, 0, 0.0, f"resync {rng.choice(RESYNCS)}"), Draw(0.0, 0, 0.0, "fail disk node1 web1")]
+    if rng.random() < 0.4:
+        steps.append(Draw(0.0, 0, 0.0, f"{rng.choice(('replace', 'mend'))} disk node1 web1"))
+    (first, *others), ends = rng.choice(SILENCES), rng.choice(ENDS)
+    steps.append(Draw(0.0, rng.randrange(1, MIGRATION_CHANGES), rng.choice(AFTER), first.fault))
+    steps += [Draw(0.0, 0, 0.0, move.fault) for move in others]
+    steps += [Draw(about(rng, (8.0, 20.0, 75.0)), 0, 0.0, line) for line in ends]
+    back = about(rng, APART[:-2])
+    return steps + [Draw(back if move is first else 0.0, 0, 0.0, move.repair) for move in (first, *others)]
 
 
 def planned_work(rng: random.Random) -> list[Draw]:

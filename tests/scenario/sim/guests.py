@@ -27,6 +27,7 @@ class Guest:
         self.asleep: bool = False  # in a write: not even SIGKILL ends it while the disk is frozen
         self.quick = machine.world.obedient
         self.began = machine.world.now
+        self.booted = machine.clock.now  # a migrated guest keeps it
         self.owed = False
         self.status: str = "inmigrate" if waits else "running"  # as query-status has it
         self.memory: int | None = None  # what was acknowledged when the memory that it got was sent
@@ -210,7 +211,7 @@ class Guest:
         """The receiver has everything. Its confirmation may be lost."""
         target = self._linked(link, self._the_last)
         if target is not None:
-            target.memory = self.side.mirror.history.acknowledged
+            target.memory, target.booted = self.side.mirror.history.acknowledged, self.booted
             target._set("paused")
             self.clock.after(0.02, self.machine.life, self._completed, link)
 

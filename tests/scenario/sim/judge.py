@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from tests.lab.standin.terms import Disk
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import RECENT
 
@@ -30,6 +31,7 @@ class Judge:
         self.excused: set[str] = set()  # VMs that two nodes may write to: nothing can avoid it in this run
         self.loss_accepted: set[str] = set()
         self.forked: set[str] = set()
+        self.booted: dict[str, float] = {}  # VM: the boot of the instance that made the last acknowledged write
         self.kept: set[tuple[str, str]] = set()  # (VM, node): is ahead because the peer's disk failed, and went nowhere
         self.unmarked_at: dict[tuple[str, str], float] = {}  # (VM, node): when it was last no longer ahead
         self.slowed: dict[str, float] = {}  # VM: seconds for which its last failback slowed it by half or more
@@ -65,6 +67,10 @@ class Judge:
     def write(self, side: Side, number: int, good: bool) -> None:
         """An acknowledged write follows every earlier one, or something is lost."""
         vm = side.mirror.name
+        booted = self.world.machines[side.node].guests[vm].booted
+        if good and booted < self.booted.get(vm, 0.0):
+            self.violated(f"{vm}: an old instance on {side.node} writes to newer data")
+        self.booted[vm] = booted
         if not good and vm in self.loss_accepted:
             self.loss_accepted.discard(vm)
         elif not good and vm not in self.forked:
@@ -80,6 +86,10 @@ class Judge:
         self.writes.setdefault(vm, {})[side.node] = self.world.now
         self.longest[vm] = self._pause(vm)
         self.last[vm] = self.world.now
+
+    def boots(self, side: Side) -> None:
+        if side.need().disk < Disk.CONSISTENT:
+            self.violated(f"{side.mirror.name} boots on {side.node}, which has no good copy")
 
     def marked(self, side: Side) -> None:
         """The copy is ahead. If kc-failover marks a secondary, that has no write which the peer lacks."""

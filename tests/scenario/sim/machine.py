@@ -38,7 +38,8 @@ LINK_UP = (2.0, 8.0)  # seconds from then until a card has a link
 POLL = 0.25  # seconds between two looks of a process that waits for a disk
 QEMU_MEMORY = 64  # MiB
 UNREADY = {"times out": finding("unready:late", error="no answer in 30 s"), "fails": finding("unready:bridge", "br1")}
-WAIT_WITH_LOCK = ("adjust", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
+OPEN_DISK = ("adjust", "attach", "get-gi", "invalidate")  # only these use a detached disk
+WAIT_WITH_LOCK = ("adjust", "attach", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
 
 
 class Machine:
@@ -303,7 +304,7 @@ class Machine:
 
     def execute(self, argv: tuple[str, ...], timeout: float) -> Completed:
         """A child of the current process, waited for."""
-        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump", "role"):
+        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump", "role", "new-resource", "new-minor"):
             return Completed(0, "", "")  # its files are good, and have one volume
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))
@@ -316,7 +317,7 @@ class Machine:
         if argv[0] == "drbdadm":
             side = self.world.mirrors[argv[-1]].sides[self.name]
             # At a boot, get-gi and adjust share the time of one call: scenarios aim at races of hundredths
-            if argv[1] != "adjust" or side.drbd():
+            if argv[1] not in ("adjust", "attach") or side.drbd():
                 self.clock.sleep(self.world.pace.tool())
             # The kernel changes the role before it writes the meta-data, unless another command holds its lock
             acts_first = argv[1] == "primary" and side.backing.hangs and self.drbd_waits_for is None
@@ -335,7 +336,8 @@ class Machine:
 
     def _drbd_answers(self, verb: str, side: Side, timeout: float) -> bool:
         """Wait as drbdadm does for a disk that hangs."""
-        own = [] if verb == "net-options" else [side]
+        is_detached = side.state is not None and not side.state.has_disk
+        own = [] if verb == "net-options" or (is_detached and verb not in OPEN_DISK) else [side]
         if own and side.backing.hangs:
             side.backing.request(self.life, lambda: None)
             if verb in WAIT_WITH_LOCK:

@@ -49,6 +49,11 @@ PROCESSORS = 2
 look = state_files.node_facts
 
 
+def is_attached(volume: str) -> bool:
+    disk = here().kernel().get(volume.partition("/")[0])
+    return disk is not None and not disk.is_detached
+
+
 @functools.cache
 def digest(settings: config.Config) -> str:
     """A simulated node's files never change. Reading them at each look would take a tenth of a search."""
@@ -175,7 +180,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
             "sleep": lambda seconds: here().clock.sleep(seconds)},
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
-             "why_unwritable": why_unwritable, "drbd_version": lambda: "8.4.11",
+             "why_unwritable": why_unwritable, "drbd_version": lambda: "8.4.11", "is_attached": is_attached,
              "processor": lambda: None, "interfaces_with": lambda file: [], "past_log": lambda: ""},
     kvm_cpu: {"supported_features": lambda: None},
     sockets: {"attached": lambda path: False},

@@ -273,3 +273,25 @@ def test_renamed_guest_remembers_that_its_store_refuses_deletions(pair: Pair) ->
     pair.define("new", was="old")
     pair.apply()
     assert (pair.node1.state / "past/prune.refused/new").read_text() == "1700000000 yes"
+
+
+def test_new_disk_is_not_attached_under_a_guest_with_several_volumes_and_the_others_continue(pair: Pair) -> None:
+    pair.define("old", tpm=True)
+    pair.apply()
+    pair.node1.start("old")
+    pair.node1.diskless.add("old")
+    pair.node1.ids.clear()
+    pair.define("new")
+    (error,) = pair.run().errors
+    assert "first type: kc-migrate old --to node2" in error
+    assert "old" in pair.node1.diskless and pair.node1.conf("new")
+
+
+def test_disk_is_not_connected_to_a_peer_that_may_have_an_old_instance(pair: Pair) -> None:
+    pair.define("old")
+    pair.apply()
+    pair.cable = False
+    pair.node1.mark("takeover/old")
+    pair.node1.detach("old")
+    (error,) = pair.run().errors
+    assert "must stay disconnected" in error and "old" not in pair.node1.up

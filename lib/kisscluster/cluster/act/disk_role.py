@@ -4,12 +4,12 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.act.markers import clear_ahead, mark_ahead
-from kisscluster.cluster.decide.safety_rules import takes_over_served_guest
+from kisscluster.cluster.act.markers import clear_ahead, mark_ahead, set_takeover
+from kisscluster.cluster.decide.safety_rules import may_have_old_instance
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -22,38 +22,36 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     if alone and not mark_ahead(call, local, vm):
         call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
         return Exit.AGAIN
-    was_served = alone and not fresh and takes_over_served_guest(*state_files.facts_of(local, vm))
-    keeps_identifier = was_served and drbd.has_diverged(call.runner, vm.name)
     ended = promote_alone(call, local, vm) if alone else drbd.primary(call.runner, vm.name)
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
         call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
-    elif keeps_identifier:
-        lock_out_old_instance(call, vm.name)
     if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
         # a definite refusal: nothing was written, so this copy is not ahead
         clear_ahead(call, local, vm.name)
     return ended.status
 
 
-def lock_out_old_instance(call: Call, name: str) -> None:
-    """Call it once, after the promotion: with a third new identifier, DRBD takes the copies for unrelated.
+def keep_old_instance_out(call: Call, local: LocalNode, vm: Vm) -> bool:
+    """Call this before a promotion without the peer. True if the disk must stay disconnected.
 
-    An error does not keep the guest down. While it runs here, DRBD refuses a second primary anyway.
+    In an ordinary failover the promotion renews the identifier, so DRBD itself refuses an old instance.
     """
-    try:
-        drbd.renew_identifier(call.runner, name).checked(f"{name}: drbdadm new-current-uuid")
-    except Failure as failure:
-        call.warn(str(failure))
+    if not (may_have_old_instance(*state_files.facts_of(local, vm)) and drbd.has_diverged(call.runner, vm.name)):
+        return False
+    set_takeover(call, local, vm.name)
+    drbd.disconnect_from_primary(call.runner, vm.name)  # no force: a peer that has just become primary must win
+    return True
 
 
 def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:
     """Keep a living peer from connecting between two volumes: DRBD could then resync them in opposite directions."""
     disk = kernel.read().get(vm.name)
     is_waiting = disk is not None and not disk.connected and disk.connection != "StandAlone"
-    if not (disk and disk.has_several_volumes and is_waiting and state_files.node_facts(local).alive):
+    may_connect = is_waiting and disk and disk.has_several_volumes and state_files.node_facts(local).alive
+    if keep_old_instance_out(call, local, vm) or not may_connect:
         return drbd.primary(call.runner, vm.name)
-    drbd.disconnect_from_primary(call.runner, vm.name)  # no force: a peer that has just become primary must win
+    drbd.disconnect_from_primary(call.runner, vm.name)
     ended = drbd.primary(call.runner, vm.name)
     if not ended.status:  # otherwise the caller tries again, and the next tick connects
         drbd.connect(call.runner, vm.name)

@@ -38,14 +38,22 @@ def down(runner: Runner, name: str) -> Completed:
     return _do(runner, "down", name)
 
 
-def adjust(runner: Runner, name: str, disconnect: bool = False) -> Completed:
-    """Apply the resource's file. `disconnect`: do that first."""
-    if disconnect:
-        _do(runner, "disconnect", "--force", name)
+def adjust(runner: Runner, name: str) -> Completed:
+    """Apply the resource's file."""
     ended = _do(runner, "adjust", name)
     if ended.status:  # adjust first tries to attach a failed disk, and then skips the remaining steps
         _detach_part(runner, name)
         connect(runner, name)
+    return ended
+
+
+def attach(runner: Runner, name: str, volumes: list[str]) -> Completed:
+    """Bring these volumes up without a connection. The first two calls fail harmlessly if the resource exists."""
+    _do(runner, "new-resource", name)
+    _do(runner, "new-minor", name)
+    ended = _do(runner, "attach", *volumes)
+    if ended.status:
+        _detach_part(runner, name)
     return ended
 
 
@@ -61,9 +69,9 @@ def detach(runner: Runner, name: str) -> Completed:
     return _do(runner, "detach", name)
 
 
-def wake_requests(runner: Runner, name: str) -> None:
-    """All volumes must be detached already. A second `detach` then only wakes the requests that wait for them."""
-    detach(runner, name)
+def wake_requests(runner: Runner, volume: str) -> None:
+    """The volume must be detached already. A second `detach` then only wakes the requests that wait for it."""
+    detach(runner, volume)
 
 
 def resync_marked(runner: Runner, name: str, volumes: list[str]) -> Completed:
@@ -84,15 +92,6 @@ def connect(runner: Runner, name: str, discard: bool = False) -> Completed:
     """`discard` replaces our copy with the peer's. DRBD honours it only in a split brain."""
     options = ["--discard-my-data"] if discard else []
     return _do(runner, "connect", *options, name)
-
-
-def renew_identifier(runner: Runner, name: str) -> Completed:
-    """Of the first volume, whose next resync is then a full one. The resource must not be connected."""
-    first = volumes(runner, name)[0]
-    disconnect_from_primary(runner, name)
-    ended = _do(runner, "new-current-uuid", first)
-    connect(runner, name)
-    return ended
 
 
 def two_primaries(runner: Runner, name: str, allowed: bool) -> bool:
@@ -127,7 +126,7 @@ def outdate(runner: Runner, name: str) -> str:
 
     `outdate` alone does nothing while connected (docs/dev/drbd.md, "Outdating").
     """
-    _do(runner, "disconnect", "--force", name)
+    disconnect(runner, name)
     marked = _do(runner, "outdate", name)
     disks = _do(runner, "dstate", name)
     connect(runner, name)
@@ -140,6 +139,11 @@ def outdate(runner: Runner, name: str) -> str:
     if marked.status:
         return f"drbdadm outdate: {marked.status}: {marked.message}"
     return f"drbdadm dstate: {disks.message!r}: expected Outdated"
+
+
+def disconnect(runner: Runner, name: str) -> None:
+    """Without asking the peer, as if the link had failed. It fails harmlessly if the resource is StandAlone."""
+    _do(runner, "disconnect", "--force", name)
 
 
 def disconnect_from_primary(runner: Runner, name: str) -> Completed:

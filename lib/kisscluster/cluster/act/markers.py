@@ -1,8 +1,9 @@
-"""The markers on which the safety of the data rests: `ahead`, and the claim for a disk (docs/data-safety.md)."""
+"""The markers that protect the data: `ahead`, `takeover`, and the claim for a disk (docs/data-safety.md)."""
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm
 from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_types import VarFile
 from kisscluster.cluster.decide import promote
 from kisscluster.cluster.decide.promote import Promotion
 from kisscluster.cluster.decide.safety_rules import may_keep_ahead
@@ -10,31 +11,34 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 
+def _set(call: Call, local: LocalNode, marker: VarFile) -> bool:
+    fresh = call.write(local.state, marker, "")
+    if not fresh:
+        local.state.make_durable(marker)
+    return fresh
+
+
 def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
     """Record that this copy may hold writes that the peer's lacks. Return True if that is new.
 
     This permits no write: before a promotion, use `mark_ahead`.
     """
-    drop_serving(call, local, name)
-    fresh = call.write(local.state, Var.AHEAD / name, "")
-    if not fresh:
-        local.state.make_durable(Var.AHEAD / name)
-    return fresh
+    return _set(call, local, Var.AHEAD / name)
 
 
 def drop_ahead(call: Call, local: LocalNode, name: str) -> None:
     """Remove the marker `ahead`. The caller has made sure that this copy is mirrored, or is to be given up."""
-    drop_serving(call, local, name)
+    drop_takeover(call, local, name)
     call.remove(local.state, Var.AHEAD / name)
 
 
-def set_serving(call: Call, local: LocalNode, name: str) -> None:
-    """Record that this copy is ahead only because a volume has failed on the peer, where the guest runs."""
-    call.write(local.state, Var.SERVING / name, "")
+def set_takeover(call: Call, local: LocalNode, name: str) -> None:
+    """Record that the silent peer may still have an instance of the guest, which DRBD would unfreeze."""
+    _set(call, local, Var.TAKEOVER / name)
 
 
-def drop_serving(call: Call, local: LocalNode, name: str) -> None:
-    call.remove(local.state, Var.SERVING / name)
+def drop_takeover(call: Call, local: LocalNode, name: str) -> None:
+    call.remove(local.state, Var.TAKEOVER / name)
 
 
 def clear_ahead(call: Call, local: LocalNode, name: str) -> None:

@@ -50,4 +50,6 @@ def _finish(call: Call, local: LocalNode, name: str) -> None:
     """The lock keeps kc-adjust from attaching a repaired disk meanwhile. A sender holds it, and waits for QEMU."""
     with nullcontext() if local.run.has(Run.OUTGOING / name) else call.locked(Lock.GUEST.of(name), 0):
         if not resync_skipped(call, local, name) and _may_have_waiting_requests(kernel.read().get(name)):
-            drbd.wake_requests(call.runner, name)
+            # A volume with open requests is awake. Its `detach` would wait for them, and block all DRBD commands
+            for volume in kernel.idle_volumes(name):
+                drbd.wake_requests(call.runner, volume)

@@ -5,14 +5,16 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.node_names import from_peer
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.arguments import PeerCanDoIt
+from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
+from kisscluster.cluster.decide.promote import NO_GOOD_COPY, Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
+from kisscluster.cluster.decide.safety_rules import belongs_here, is_first_choice, is_overwritten
 from kisscluster.cluster.for_tools import empty_disk
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -117,6 +119,12 @@ def warn_of_memory(call: Call, local: LocalNode, vm: Vm) -> None:
         call.warn(f"{vm.name}: starting it although {why}; the kernel may kill a guest")
 
 
+def peer_lacks_copy(vm: VmFacts) -> bool:
+    drbd = vm.me.drbd
+    is_sole_copy = drbd is not None and drbd.connected and drbd.disk in GOOD_DISK and drbd.peer_disk not in GOOD_DISK
+    return is_sole_copy and not (vm.peer.running or vm.moving)
+
+
 def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here.
 
@@ -134,12 +142,15 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     await_peer(call, local, Flags.STOPPED / vm.name, False)
     node, facts = facts_of(local, vm)
     decision = decide(node).kind
-    here = preferred_here(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
+    here = is_first_choice(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
     is_for_peer = facts.peer.running or facts.moving or not here
     left_behind = facts.me if is_for_peer else facts.peer
     if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):
         call.warn(f"{vm.name}: the start ends its snapshot, because it cannot run on the snapshot's node now")
     if node.alive and is_for_peer and not facts.me.running:
+        if peer_lacks_copy(facts):
+            call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
+            return Exit.AGAIN
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)
     warn_of_memory(call, local, vm)

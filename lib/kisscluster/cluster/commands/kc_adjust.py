@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import shields_from_reset
 from kisscluster.cluster.decide.plan import may_reconnect
-from kisscluster.cluster.decide.safety_rules import overtaken
+from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect, overtaken
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
@@ -73,13 +73,25 @@ def must_disconnect(vm: VmFacts) -> bool:
     return vm.deaf or (vm.has_several_volumes and vm.me.ahead and vm.me.disk in FAILED_DISK and is_unused)
 
 
-def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
+def attach_only(call: Call, name: str) -> Completed:
+    call.log(f"{name}: its disk connects, and gets new options, once the peer reports that it does not use it")
+    missing = [volume for volume in drbd.volumes(call.runner, name) if not kernel.is_attached(volume)]
+    return drbd.attach(call.runner, name, missing) if missing else cut_resync.DONE
+
+
+def adjust(call: Call, name: str, may_connect: bool) -> Exit:
     if (ended := cut_resync.begin_anew(call, name)).status:
-        drbd.connect(call.runner, name)  # a guest can still use the peer's copy
         call.error(f"{name}: not attached: the check for a cut resync failed: {ended.status}: {ended.message}")
-    elif (ended := drbd.adjust(call.runner, name, disconnect=must_disconnect(facts))).status:
-        call.error(f"{name}: drbdadm adjust: {ended.status}: {ended.message}")
-    return ended
+        connect_only(call, name, may_connect)
+    elif (ended := drbd.adjust(call.runner, name) if may_connect else attach_only(call, name)).status:
+        call.error(f"{name}: drbdadm {'adjust' if may_connect else 'attach'}: {ended.status}: {ended.message}")
+    return Exit.UNAVAILABLE if ended.status else Exit.OK
+
+
+def connect_only(call: Call, name: str, may_connect: bool) -> None:
+    """A guest can use the peer's copy without a disk here."""
+    if may_connect:
+        drbd.connect(call.runner, name)
 
 
 def work(call: Call) -> int:
@@ -94,10 +106,13 @@ def work(call: Call) -> int:
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
         behind = is_behind(node, facts)
-        if behind and facts.peer_primary:
+        if behind and (facts.peer_primary or facts.peer.takeover):
             # no handler waits for a failed disk
             reset_node(call, vm.name)
-        if mine is not None and mine.connection == "StandAlone":
+        may_connect = not must_not_connect(node, facts)
+        if may_connect:
+            markers.drop_takeover(call, local, vm.name)
+        if may_connect and mine is not None and mine.connection == "StandAlone":
             if not may_reconnect(node, facts):
                 call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
                 return Exit.UNSAFE
@@ -108,15 +123,20 @@ def work(call: Call) -> int:
             markers.drop_ahead(call, local, vm.name)
         if not facts.deaf:  # frozen writes must not wait for it
             close_ports(call.runner, local.config)
-        ended = adjust(call, vm.name, facts)
+        if must_disconnect(facts) or not may_connect:
+            drbd.disconnect(call.runner, vm.name)
+        if why := attach_refusal(node, facts):
+            call.refuse(f"{vm.name}: {why}")
+            connect_only(call, vm.name, may_connect)
+        status = Exit.UNSAFE if why else adjust(call, vm.name, may_connect)
         # twice: a single refusal may come from a fault of the storage link that removes the address
-        if behind and all(kernel_refuses(call, vm.name) for _ in range(2)):
+        if behind and may_connect and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)
             could_connect = node.links.storage_ip and not node.conflict
             if is_behind(node, facts) and could_connect:
                 reset_node(call, vm.name)
-        call.answer(vm=vm.name, adjusted=ended.status == 0)
-        return Exit.UNAVAILABLE if ended.status else Exit.OK
+        call.answer(vm=vm.name, adjusted=status == Exit.OK)
+        return status
 
 
 DANGER = "it resets this node if a failed disk is frozen and the peer has continued alone. The guests here lose power."

@@ -90,8 +90,6 @@ def mark_only_copy(call: Call, local: LocalNode, vm: Vm) -> None:
         return
     if facts.primary or not facts.me.same:
         fresh = markers.set_ahead(call, local, vm.name)
-        if fresh and facts.has_several_volumes and not facts.primary:
-            markers.set_serving(call, local, vm.name)
         if not facts.frozen:  # its handler holds the lock, and checks again itself
             drop_obsolete_ahead(call, local, vm, fresh)
         return

@@ -38,7 +38,7 @@ def work(call: Call) -> int:
         node, facts = facts_of(local, vm)
         if must_detach(facts):
             detach(call, local, vm.name)
-            call.answer(vm=vm.name, outdated=True)
+            call.answer(vm=vm.name, outdated=False, detached=True)
             return Exit.OK
         if facts.me.disk == "Outdated" and not facts.connected:
             call.answer(vm=vm.name, outdated=True)

@@ -28,6 +28,8 @@ from kisscluster.cluster.arguments import (
     vm_argument,
 )
 from kisscluster.cluster.decide.drbd_config import may_trim, options
+from kisscluster.cluster.decide.drbd_state import GOOD_DISK, Drbd
+from kisscluster.cluster.decide.promote import NO_GOOD_COPY
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
@@ -169,6 +171,13 @@ def keeps_trying(local: LocalNode, vm: Vm) -> bool:
     return not home_could_start_it and still_awaits_guest(local, vm)
 
 
+def disk_refusal(disk: Drbd | None) -> str:
+    """systemd restarts a crashed QEMU without kc-promote. After this refusal the disk is demoted."""
+    if disk and disk.partly_primary:
+        return "only some of its volumes are primary"
+    return NO_GOOD_COPY if disk and disk.disk not in GOOD_DISK else ""
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     if for_unit(call, "direct"):
@@ -176,8 +185,8 @@ def work(call: Call) -> int:
         if read_flag(local, Flags.UNFINISHED / vm.name).yes:  # the disk may have been promoted before the flag
             call.refuse(f"{vm.name}: not started: a restore or rollback of its disks is unfinished")
             return Exit.AGAIN
-        if (disk := kernel.read().get(vm.name)) and disk.partly_primary:  # the next start promotes it anew
-            call.refuse(f"{vm.name}: not started: only some of its volumes are primary")
+        if why := disk_refusal(kernel.read().get(vm.name)):
+            call.refuse(f"{vm.name}: not started: {why}")
             return Exit.AGAIN
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)

@@ -25,6 +25,7 @@ class Drbd(NamedTuple):
     disk: str
     peer_disk: str
     frozen: bool
+    parts: "tuple[Drbd, ...]" = ()  # of several volumes; a state file, and so the peer's report, lacks them
 
     @classmethod
     @lru_cache(maxsize=4096)  # the same few lines are parsed for every guest twice a second
@@ -48,25 +49,23 @@ class Drbd(NamedTuple):
             return volumes[0]
         disconnected = [v.connection for v in volumes if not v.connected]
         connected = [v.connection for v in volumes if v.connected]
-        combined = _Combined(
+        return cls(
             min(disconnected, key=CONNECTIONS.index) if disconnected else max(connected, key=CONNECTIONS.index),
             min((v.role for v in volumes), key=ROLES.index),
             min((v.peer_role for v in volumes), key=ROLES.index),
             min((v.disk for v in volumes), key=DISKS.index),
             min((v.peer_disk for v in volumes), key=DISKS.index),
             any(v.frozen for v in volumes),
+            tuple(volumes),
         )
-        combined.parts = volumes
-        return combined
 
     def __str__(self) -> str:
         flag = "s" if self.frozen else "r"
         return f"{self.connection} {self.role}/{self.peer_role} {self.disk}/{self.peer_disk} {flag}"
 
     @property
-    def volumes(self) -> "list[Drbd]":
-        """The state of each volume. A state file, and so the peer's report, has only their combination."""
-        return [self]
+    def volumes(self) -> "tuple[Drbd, ...]":
+        return self.parts or (self,)
 
     @property
     def has_several_volumes(self) -> bool:
@@ -84,6 +83,10 @@ class Drbd(NamedTuple):
     @property
     def partly_failed(self) -> bool:
         return self.disk in FAILED_DISK and not self.is_detached
+
+    @property
+    def partly_good(self) -> bool:
+        return self.disk not in GOOD_DISK and any(volume.disk in GOOD_DISK for volume in self.volumes)
 
     @property
     def connected(self) -> bool:
@@ -126,16 +129,6 @@ class Drbd(NamedTuple):
         """The guest's writes reach only this disk: the peer is disconnected, or its disk has failed."""
         in_use = "Primary" in (self.role, self.peer_role)
         return self.running_alone or (self.serves_peer and in_use)
-
-
-class _Combined(Drbd):
-    """It remembers its volumes, and still equals its line in a state file."""
-
-    parts: list[Drbd]
-
-    @property
-    def volumes(self) -> list[Drbd]:
-        return self.parts
 
 
 def was_cut_in_resync(generation: str) -> bool:

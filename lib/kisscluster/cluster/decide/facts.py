@@ -20,6 +20,7 @@ PING, STALL, START = "ping", "stall", "start"
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
+TAKEOVER = "takeover"  # the value of the fact ahead/VM in a heartbeat, if that marker exists too
 BOOT_TIME = 900  # seconds that a server gets for its boot; the role `upgrade` has the same default
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
@@ -158,6 +159,7 @@ class Copy(NamedTuple):
     yields: bool = False
     claim: bool = False
     ahead: bool = False
+    takeover: bool = False  # it has taken the guest over, and must not connect to an old instance
     running: bool = False
     failed: bool = False  # its QEMU failed too often there
     off: bool = False  # the guest powered itself off there

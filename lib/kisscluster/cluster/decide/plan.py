@@ -22,8 +22,10 @@ from kisscluster.cluster.decide.safety_rules import (
     both_ahead,
     is_mirrored,
     may_give_up,
+    may_have_old_instance,
     must_detach,
     must_end,
+    must_not_connect,
     only_copy,
     outdate_refusal,
 )
@@ -136,6 +138,10 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
         return []
     if vm.deaf and vm.drbd_age >= max_freeze:
         return [Action(Verb.ADJUST, vm.name, "frozen, and no fence handler is running")]
+    if vm.me.takeover and not may_have_old_instance(node, vm):
+        return [Action(Verb.ADJUST, vm.name, "the peer no longer uses its disk")]
+    if vm.me.takeover and mine is not None and mine.connection != "StandAlone":
+        return [Action(Verb.ADJUST, vm.name, "the peer may still use its disk")]
     if node.maintenance:
         return []
     if mine is None:
@@ -164,13 +170,13 @@ def awaits_guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if a guest is about to start on this primary disk. During hold, a start that has begun is completed."""
     runs_on_peer = node.alive and vm.peer.running
     leaves = decision.kind == Share.NONE or runs_on_peer or how_to_move(decision, node, vm) == Verb.STOP
-    return not vm.down and (decision.kind == Share.HOLD or not leaves)
+    return not vm.down and vm.me.disk in GOOD_DISK and (decision.kind == Share.HOLD or not leaves)
 
 
 def may_reconnect(node: NodeFacts, vm: VmFacts) -> bool:
-    """A StandAlone resource is reconnected unless it would certainly meet a split brain."""
+    """A StandAlone resource is reconnected unless it would meet a split brain, or unfreeze a guest wrongly."""
     both_primary = vm.primary and vm.peer.primary
-    return node.alive and not both_primary and not vm.split_brain
+    return node.alive and not (both_primary or vm.split_brain or must_not_connect(node, vm))
 
 
 def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:

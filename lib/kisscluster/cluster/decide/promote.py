@@ -11,6 +11,7 @@ from kisscluster.cluster.decide.quorum import DUPLICATE
 from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure
 
 UNFINISHED = "its disks are being overwritten, or are partly overwritten"
+NO_GOOD_COPY = "the copy of its disk on this node is not up to date"
 
 
 class Promotion(StrEnum):
@@ -29,10 +30,17 @@ class Verdict(NamedTuple):
 
 
 def verdict(node: NodeFacts, vm: VmFacts) -> Verdict:
-    """The first matching rule applies. Only GO and GO_ALONE lead to `drbdadm primary`."""
-    drbd = vm.me.drbd
+    """For a guest's start. Only GO and GO_ALONE lead to `drbdadm primary`."""
     if vm.unfinished:
         return Verdict(Promotion.WAIT, UNFINISHED)
+    found = verdict_for_tools(node, vm)
+    lacks_copy = found.kind == Promotion.GO and vm.me.disk not in GOOD_DISK
+    return Verdict(Promotion.WAIT, NO_GOOD_COPY) if lacks_copy else found
+
+
+def verdict_for_tools(node: NodeFacts, vm: VmFacts) -> Verdict:
+    """The first matching rule applies. A tool may also write to a stopped guest's disks through the peer's copy."""
+    drbd = vm.me.drbd
     if vm.partly_primary and vm.frozen:
         return Verdict(Promotion.WAIT, "only some of its volumes are primary here, and they are frozen")
     if vm.partly_primary:  # DRBD asks kc-fence-peer if it needs a permission

@@ -166,13 +166,45 @@ def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     return report_is_current and vm.peer.ahead and not vm.me.ahead
 
 
-def takes_over_served_guest(node: NodeFacts, vm: VmFacts) -> bool:
-    """True if the peer may have run the guest on this copy. DRBD would let that old instance reconnect and write."""
+def may_have_old_instance(node: NodeFacts, vm: VmFacts) -> bool:
+    """True unless DRBD or a current report shows that no frozen QEMU on the peer waits for a connection."""
+    reports_secondary = (vm.peer.drbd is not None or vm.peer.yields) and not vm.peer.primary
+    return not (vm.connected or node.missing or (node.alive and not node.stale and reports_secondary))
+
+
+def keeps_old_instance_out(node: NodeFacts, vm: VmFacts) -> bool:
+    """Any connection unfreezes a primary that has no good copy ("An old instance never writes again")."""
+    return vm.me.takeover and may_have_old_instance(node, vm)
+
+
+def depends_on_peer(vm: VmFacts) -> bool:
+    """True if the peer's copy stands in for a bad volume here. It cannot if it is older, or is bad too."""
+    needs_own_disk = vm.frozen and (vm.me.ahead or vm.connected)
+    return vm.primary and not needs_own_disk
+
+
+def must_stay_frozen(node: NodeFacts, vm: VmFacts) -> bool:
+    """If a rebooted peer connects to a partly good copy, DRBD confirms writes that no whole copy has.
+
+    A reboot leaves the peer's copy only Consistent.
+    """
     drbd = vm.me.drbd
-    was_never_alone = drbd is not None and drbd.peer_disk == "DUnknown"
-    # Only a report since the disconnect counts, so a silent peer's disk is usually unknown
-    may_run_without_disk = (vm.peer.running or not node.alive) and vm.last_report.disk not in GOOD_DISK
-    return vm.me.ahead and was_never_alone and may_run_without_disk and not vm.split_brain
+    is_partly_good = drbd is not None and drbd.waiting and drbd.partly_good and depends_on_peer(vm)
+    may_have_rebooted = not node.alive or vm.peer.disk in ("", "Consistent")
+    return is_partly_good and may_have_rebooted
+
+
+def must_not_connect(node: NodeFacts, vm: VmFacts) -> bool:
+    return keeps_old_instance_out(node, vm) or must_stay_frozen(node, vm)
+
+
+def attach_refusal(node: NodeFacts, vm: VmFacts) -> str:
+    """The small volumes would be resynced long before the large ones ("No guest on a partly good copy")."""
+    uses_peers_copy = vm.has_several_volumes and vm.me.disk in FAILED_DISK and depends_on_peer(vm)
+    if must_stay_frozen(node, vm):
+        return "it stays frozen, because only a part of its disk is good on this node: see kc-status"
+    why = "refused to attach its disk while it depends on the copy on the peer"
+    return f"{why}; stop it, or first type: kc-migrate {vm.name} --to the peer" if uses_peers_copy else ""
 
 
 def is_incomplete(vm: VmFacts) -> bool:
@@ -223,7 +255,7 @@ def preferred_here(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def belongs_here(decision: Share, node: NodeFacts, vm: VmFacts) -> bool:
-    """True if the guest should run here under this decision. A sole good copy beats home ("The good copy first").
+    """True if the guest should run here under this decision.
 
     If the peer is unfit, a guest that runs nowhere does not wait until this node's LAN is steady.
     """
@@ -232,8 +264,11 @@ def belongs_here(decision: Share, node: NodeFacts, vm: VmFacts) -> bool:
     if decision == Share.NONE:
         return False
     only_fit_node = node.alive and node.me.fit and node.peer.unfit
-    if decision == Share.ALL or only_fit_node:
-        return True
+    return decision == Share.ALL or only_fit_node or is_first_choice(node, vm)
+
+
+def is_first_choice(node: NodeFacts, vm: VmFacts) -> bool:
+    """A sole good copy beats home ("The good copy first")."""
     drbd = vm.me.drbd
     if drbd is not None and drbd.connected:
         mine, peers = drbd.disk == "UpToDate", drbd.peer_disk == "UpToDate"

@@ -88,8 +88,7 @@ def is_replaced(drbd: Drbd | None) -> bool:
     if drbd is None:
         return False
     writes_to_peer = drbd.writable and drbd.connected and drbd.disk in FAILED_DISK and drbd.peer_disk == "UpToDate"
-    peer_needs_a_volume = drbd.has_several_volumes and drbd.connected and drbd.peer_disk != "UpToDate"
-    return (drbd.disk == "Inconsistent" and not peer_needs_a_volume) or writes_to_peer
+    return drbd.disk == "Inconsistent" or writes_to_peer
 
 
 def ahead_lags(me: Copy, peer: Copy, leaving: bool) -> bool:

@@ -8,7 +8,13 @@ from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
-from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
+from kisscluster.cluster.decide.safety_rules import (
+    is_overwritten,
+    may_go_alone,
+    must_stay_frozen,
+    only_by_failure,
+    running_where,
+)
 from kisscluster.cluster.decide.start_order import NO_MEMORY
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
@@ -18,6 +24,7 @@ LEAVING = "this node is shutting down, and starts no guest"
 SHUTDOWN_CONTINUES = "this node is shutting down, and continues with that: see kc-status again after its boot"
 REPORT_DELAY = 5.0  # seconds for the peer's new report, after a change of DRBD's state here has voided its last one
 HALF_FENCED = problem("fences:one")
+FIT_AGAIN = {"unfit:standby": "end that standby", "unfit:leaving": "wait until that node is back"}
 
 
 def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Problem]:
@@ -157,6 +164,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
     if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)
+    if not node.maintenance and (waits := _awaits_good_copy(node, vm)):
+        return waits
     if node.me.unable and (vm.at_home or not node.alive):
         pending = "this node can start nothing now"
     if node.me.leaving and not node.alive:
@@ -166,6 +175,21 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
     waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
+
+
+def _awaits_good_copy(node: NodeFacts, vm: VmFacts) -> Problem | None:
+    """Only one copy is good, and its node takes no guests ("The good copy first")."""
+    drbd = vm.me.drbd
+    is_here = vm.me.disk in GOOD_DISK
+    side, name, other = (node.me, ME, PEER) if is_here else (node.peer, PEER, ME)
+    if not (drbd and drbd.connected and node.alive and side.unfit) or is_here == (drbd.peer_disk in GOOD_DISK):
+        return None
+    has_failed = (drbd.peer_disk if is_here else drbd.disk) in FAILED_DISK
+    mirror = f"repair that disk on {other}" if has_failed else f"wait until the copy on {other} is resynced"
+    cause = _unfit(side, name)
+    advice = f"{mirror}; or {cause.advice or FIT_AGAIN.get(cause.key, 'repair that node')}"
+    item = problem("down:good_copy", vm.name, cause.there, node=name, reason=cause.text, advice=advice)
+    return item._replace(command=cause.command)
 
 
 def _ways_out(node: NodeFacts, vm: VmFacts, pending: str) -> list[str]:
@@ -197,7 +221,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer)):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
-    other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk == "UpToDate"
+    other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk in GOOD_DISK
     failed = [
         problem("disk:replace" if other_is_complete else "disk:repair", vm.name, node=name)
         for disk, name in ((drbd.disk, ME), (drbd.peer_disk, PEER))
@@ -205,6 +229,8 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     ]
     if not drbd.frozen:
         return failed if failed or node.missing else [_not_mirrored(node, vm, drbd)]
+    if node.alive and vm.peer.disk and must_stay_frozen(node, vm):
+        return [*failed, problem("frozen:partly_good", vm.name)]
     if drbd.connected or not _silent(node) or may_go_alone(node, vm):
         return [*failed, problem("frozen:waiting", vm.name)]
     return [_needs_administrator(node, vm, True)]
@@ -214,15 +240,18 @@ def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
     if not drbd.connected:
         if node.me.leaving or node.peer.leaving:  # it has disconnected, and reconnects after its boot
             return problem("apart:leaving", vm.name)
-        if drbd.connection == STANDALONE:
+        if vm.me.takeover and node.alive and vm.peer.primary:
+            return problem("apart:old_instance", vm.name)
+        if drbd.connection == STANDALONE and not vm.me.takeover:
             return problem("apart:standalone", vm.name)
         if node.alive and vm.peer.drbd is None:
             if vm.drbd_age < REPORT_DELAY:
                 return problem("apart:unreported", vm.name, PEER)
             return problem("resource:down", vm.name, PEER, node=PEER)
-        if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE:
+        if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE and not vm.peer.takeover:
             return problem("apart:standalone", vm.name, PEER)
-        return problem("apart:unreachable", vm.name)
+        is_deliberate = vm.me.takeover or vm.peer.takeover
+        return problem("apart:unreported" if is_deliberate else "apart:unreachable", vm.name)
     if drbd.disk == drbd.peer_disk == "UpToDate":
         return problem("resync:verify", vm.name)
     name, disk = (ME, drbd.disk) if drbd.disk != "UpToDate" else (PEER, drbd.peer_disk)

@@ -8,7 +8,7 @@ from kisscluster.base.state import RunState, VarState, is_vm_name
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import RunFile, RunFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import Copy
+from kisscluster.cluster.decide.facts import TAKEOVER, Copy
 from kisscluster.cluster.decide.sync_marks import next_even, next_yields
 from kisscluster.cluster.heartbeat.liveness import Liveness
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
@@ -83,7 +83,9 @@ class FactExchange:
         if decision := self.run.read(Run.DECISION):
             facts[Run.DECISION] = decision[:200]
         facts |= self.marks
-        facts |= {Var.AHEAD / vm: "" for vm in self._vms(facts, liveness) if self.state.has(Var.AHEAD / vm)}
+        ahead = [vm for vm in self._vms(facts, liveness) if self.state.has(Var.AHEAD / vm)]
+        # An older peer ignores the value, but would drop a heartbeat with a new kind of fact
+        facts |= {Var.AHEAD / vm: TAKEOVER if self.state.has(Var.TAKEOVER / vm) else "" for vm in ahead}
         old = self.facts
         self.facts = {name: value for name, value in facts.items() if old.get(name) == value or is_fact(name, value)}
         return self.facts

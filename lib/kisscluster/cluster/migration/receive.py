@@ -8,7 +8,7 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import confine, drbd, markers
+from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.decide.migration.protocol import DECLINED, NO, SENDING, abort_reason, port_of
 from kisscluster.cluster.decide.migration.reasons import Cause, Reason
 from kisscluster.cluster.decide.migration.receiver import INCOMING, PAUSED, Facts, Phase, State, Step, next_step
@@ -71,7 +71,6 @@ class Receiver(Migration):
                 self.discard()
             case Step.RESUME:
                 self.resume()
-                markers.drop_serving(self.call, self.local, self.name)
             case Step.CLOSE:
                 self.close(Run.INCOMING)
 

@@ -93,7 +93,7 @@ def is_attached(volume: str) -> bool:
 
 
 def _counter(what: str, text: str) -> dict[int, int]:
-    """A counter of /proc/drbd in KiB, by minor."""
+    """A counter of /proc/drbd, by minor. Amounts of data are in KiB."""
     minor, out = 0, dict[int, int]()
     for line in text.splitlines():
         if device := re.match(r"\s*(\d+): cs:", line):
@@ -117,6 +117,16 @@ def marked_volumes(name: str) -> list[str]:
     marked = {minor for minor, kib in _counter("oos", text).items() if kib}
     states = [(minor, one) for minor, one in parse(text).items() if minor in marked]
     devices = {f"drbd{minor}" for minor, one in states if one.even and one.primary and one.peer_role == "Secondary"}
+    return _volumes_on(name, devices)
+
+
+def idle_volumes(name: str) -> list[str]:
+    """Such as web1/1. DRBD has accepted no request for them that is still open."""
+    counts = _counter("ap", text_of(proc_drbd()))
+    return _volumes_on(name, {f"drbd{minor}" for minor, count in counts.items() if not count})
+
+
+def _volumes_on(name: str, devices: set[str]) -> list[str]:
     volumes = [f"{name}/{number}" for number in State(by_res()).names(name)] if devices else []
     return sorted(volume for volume in volumes if _device(volume) in devices)
 

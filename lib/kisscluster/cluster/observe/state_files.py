@@ -11,7 +11,18 @@ from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
 from kisscluster.cluster.decide import failing, peer_report
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts, is_stranded
+from kisscluster.cluster.decide.facts import (
+    LOST,
+    STEADY,
+    TAKEOVER,
+    UNABLE,
+    Copy,
+    Links,
+    NodeFacts,
+    Side,
+    VmFacts,
+    is_stranded,
+)
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
@@ -186,7 +197,7 @@ def is_proven(local: LocalNode) -> bool:
     return local.run.read(Run.PROVEN) == peer_start(local)
 
 
-def _copy(run: RunState, whose: Whose, name: str, ahead: bool) -> Copy:
+def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -> Copy:
     """One node's facts about a guest."""
     tried, _, missed = (run.read(Run.MISSED.at(whose) / name) or "").partition(": ")
     return Copy(
@@ -195,6 +206,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool) -> Copy:
         yields=run.has(Run.YIELDS.at(whose) / name),
         claim=run.has(Run.CLAIM.at(whose) / name),
         ahead=ahead,
+        takeover=takeover,
         running=run.has(Run.RUNNING.at(whose) / name),
         failed=run.has(Run.FAILED.at(whose) / name),
         off=run.has(Run.OFF.at(whose) / name),
@@ -221,13 +233,15 @@ def vm_facts(
     run, state = local.run, local.state
     node = node or node_facts(local)
     mine = (kernel.read() if disks is None else disks).get(name)
-    me = _copy(run, Whose.MINE, name, state.has(Var.AHEAD / name))
+    me = _copy(run, Whose.MINE, name, state.has(Var.AHEAD / name), state.has(Var.TAKEOVER / name))
     peer_drbd = run.read(Run.DRBD.peer / name)
-    peer = _copy(run, Whose.PEERS, name, run.has(Run.PEER_AHEAD / name))
+    peer_ahead = run.read(Run.PEER_AHEAD / name)
+    peer = _copy(run, Whose.PEERS, name, peer_ahead is not None, peer_ahead == TAKEOVER)
     if run.read(Run.DRBD.peer / name) != peer_drbd:
         peer = peer._replace(drbd=None)  # kc-heartbeat writes this file after the markers, and removes it first
-    if me.drbd != mine:
-        peer = peer._replace(drbd=None, even=False, yields=False, claim=False, ahead=False)
+    is_reported = str(me.drbd) == str(mine)  # by kc-heartbeat
+    if not is_reported:
+        peer = peer._replace(drbd=None, even=False, yields=False, claim=False, ahead=False, takeover=False)
     if peer.unready and node.me.leaving:  # the guest must end here, so a rehearsal that only timed out is worth a try
         peer = peer._replace(unready=Finding.parse(run.read(Run.UNREADY.peer / name)).remedy != LATE)
     begun = read_flag(local, Flags.UNFINISHED / name)
@@ -247,7 +261,7 @@ def vm_facts(
         split=state.has(Var.SPLIT_BRAIN / name),
         # A user who cannot check the locks leaves a frozen disk to the handler
         handler=run.locked(Lock.HANDLER.of(name)) is not False or run.locked(Lock.HANDLER_ASKED.of(name)) is not False,
-        drbd_age=(run.age(Run.DRBD / name) or 0.0) if me.drbd == mine else 0.0,
+        drbd_age=(run.age(Run.DRBD / name) or 0.0) if is_reported else 0.0,
         last_report=peer,
     )
     return facts._replace(peer=peer_report.still_valid(node, facts))

@@ -7,12 +7,13 @@ from itertools import product
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
+from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict, verdict_for_tools
 from tests.unit import facts as f
 from tests.unit.facts import APART, CONSISTENT, DEAD, ISOLATED, OUTDATED, SILENT, copy, node, vm
 
 FAILED = "Connected Secondary/Secondary Diskless/UpToDate r"
 PEER_FAILED = "Connected Secondary/Secondary UpToDate/Diskless r"
+RESYNCING = "SyncTarget Secondary/Secondary Inconsistent/UpToDate r"
 BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
 
 
@@ -39,11 +40,17 @@ BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
     (node(), vm(PEER_FAILED, copy(FAILED)), Promotion.GO),                   # it failed while both were the same
     (node(), vm(PEER_FAILED, copy(FAILED, ahead=True), ahead=True), Promotion.GO),
     (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), Promotion.WAIT),
-    (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), Promotion.GO),
+    (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), Promotion.WAIT),
+    (node(), vm(RESYNCING), Promotion.WAIT),
 ])
 def test_promotion_proceeds_waits_or_is_refused_according_to_both_disks_and_whether_the_peer_is_dead(
         facts: NodeFacts, guest: VmFacts, kind: str) -> None:
     assert verdict(facts, guest).kind == kind
+
+
+@pytest.mark.parametrize("guest", [vm(RESYNCING), vm(FAILED, copy(PEER_FAILED, ahead=True))])
+def test_tool_may_write_through_the_peers_copy(guest: VmFacts) -> None:
+    assert verdict_for_tools(node(), guest).kind == Promotion.GO
 
 
 def test_node_without_an_installed_peer_promotes_a_disk_only_if_it_is_complete_and_marked_as_newer() -> None:

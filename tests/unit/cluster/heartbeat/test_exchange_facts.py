@@ -45,6 +45,14 @@ def test_changed_flag_or_disk_request_of_the_peer_counts_as_a_change_but_its_dec
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
 
 
+def test_marker_takeover_travels_as_the_value_of_ahead(node: NodeWithFiles) -> None:
+    node.state.write("ahead/web1", "")
+    node.state.write("takeover/web1", "")
+    for _ in range(3):
+        node.round(drbd_web1=EVEN, ahead_web1="takeover")
+    assert node.exchange.facts["ahead/web1"] == node.run.read("peer/ahead/web1") == "takeover"
+
+
 def test_node_yields_nothing_until_its_fence_command_must_have_ended(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     for seconds, yields in ((60, False), (-1, True)):

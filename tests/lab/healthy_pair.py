@@ -31,12 +31,13 @@ def new(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL,
     return chosen(deb or package.deb(), slower=slower, volumes=volumes)
 
 
-def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True) -> VirtualPair:
-    """Each guest writes at home."""
+def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True,
+         **settings: object) -> VirtualPair:
+    """Each guest writes at home. `settings`: further keys of kisscluster.conf."""
     nodes = new(deb, emulated, volumes, slowed)
     try:
         virtual.prepare(nodes)
-        virtual.write_config(nodes, **setup.SLOW)
+        virtual.write_config(nodes, **{**setup.SLOW, **settings})
         virtual.mirror(nodes)
         virtual.start(nodes)
         nodes.both("sync")  # a power loss would take the new files

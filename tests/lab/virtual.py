@@ -249,6 +249,11 @@ class VirtualPair:
                      f"lvchange --refresh /dev/vg0/{vm}* && {create}drbdadm adjust {vm}'", BOOT)
             self.wait(lambda: "Negotiating" not in self.read(node, "/proc/drbd"), BOOT, "all volumes are attached")
 
+    def repair_disk(self, node: str, vm: str) -> None:
+        """The guest's disk works again, but is not attached."""
+        self._set_errors(node, vm, False)
+        self.run(node, f"vgchange --activate y vg0 && lvchange --refresh /dev/vg0/{vm}*", BOOT)
+
     def install_empty_disks(self, node: str) -> None:
         """While that node is off."""
         for vm in VMS:

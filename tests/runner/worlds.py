@@ -18,7 +18,7 @@ MARKS = {"worlds": "hours and not rare and not by_name", "rare": "rare and not b
 NAMED = {
     "scenarios": r"/test_scenarios\.py",
     "installations": r"/virtual/test_(whole_way|playbooks|stock_networks)|/stock/",
-    "volumes": r"/virtual/test_(\w*volumes|failed_disk|drbd_model)",
+    "volumes": r"/virtual/test_(\w*volumes|failed_disk|long_resync|good_copy|drbd_model)",
     "kernel": r"/virtual/",
     "playbooks": r"/container/\w*(playbook|install|upgrade|repository|releases|_page|managers|one_machine)",
     "containers": r"/(container|lab)/",

@@ -221,6 +221,16 @@ def test_only_an_upgrade_from_before_0_4_accepts_an_overcommit(
         machine.close()
 
 
+def test_upgrade_from_0_9_removes_the_markers_serving_and_keeps_ahead(deb: Path, tmp_path: Path) -> None:
+    machine = Machine(root("trixie", deb), deb, package.newer(tmp_path, "0.9"))
+    try:
+        machine.run("dpkg -i /tmp/old.deb && cd /var/lib/kisscluster && mkdir -p serving ahead && "
+                    "touch serving/web1 ahead/web1")
+        machine.run("dpkg -i /tmp/new.deb && cd /var/lib/kisscluster && test -e ahead/web1 && test ! -e serving")
+    finally:
+        machine.close()
+
+
 def test_purging_the_package_leaves_no_file(machine: Machine) -> None:
     before = machine.files()
     machine.run("dpkg -i /tmp/new.deb && dpkg -i /tmp/new.deb")

@@ -144,11 +144,14 @@ class Administrator:
             for vm in world.mirrors:
                 if is_warned and vm in way.text:  # the command itself may name no guest
                     world.judge.accepted(vm)
+        peer = world.machines[machine.peer]
+        splits = [vm for vm in world.judge.loss_accepted if not peer.on and peer.var.peek(f"ahead/{vm}") is not None]
         world.log(way.node, f"== type {way.node} {command}")
         before = len(world.lines)
         with redirect_stdout(StringIO()) as output:
             for line in command.split(" && "):
                 faults.typed(world, machine, tuple(line.split()), accepts_loss=is_warned)
+        world.judge.excused.update(splits)  # Exception "chosen split"
         prefix = f"{command.split()[0]}: "
         errors = [line.removeprefix(prefix) for _, _, line in world.lines[before:] if line.startswith(prefix)]
         return output.getvalue() + machine.config.names.put("\n".join(errors))

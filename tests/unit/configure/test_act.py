@@ -280,7 +280,7 @@ def test_new_disk_is_not_attached_under_a_guest_with_several_volumes_and_the_oth
     pair.apply()
     pair.node1.start("old")
     pair.node1.diskless.add("old")
-    pair.node1.ids.clear()
+    pair.node1.ids["/dev/vg0/old"] = FRESH
     pair.define("new")
     (error,) = pair.run().errors
     assert "first type: kc-migrate old --to node2" in error

@@ -97,7 +97,8 @@ def test_guests_stay_at_home_without_the_storage_link_and_resync_afterwards(clus
 
 
 def test_guest_keeps_running_on_the_peers_copy_when_its_disk_fails(cluster: ContainerPair) -> None:
-    """kc-status reports the disk."""
+    """kc-status reports the disk. Without maintenance, the guest could have migrated within a second."""
+    cluster.run("node1", "kc-maintenance on")
     start = time.monotonic()
     cluster.run("node1", "drbdadm detach web1")  # the stand-in takes it for an error of the disk
     cluster.wait(lambda: "Diskless/UpToDate" in state_file(cluster, "node1", "drbd/web1"), 5, "kc-heartbeat notices")
@@ -105,6 +106,7 @@ def test_guest_keeps_running_on_the_peers_copy_when_its_disk_fails(cluster: Cont
     assert_ran_at_home(cluster, "web1", start, MAX_PAUSE)
     assert_no_write_lost(cluster, "web1", "node2")
     assert "Diskless" in cluster.run("node1", "kc-status", check=False).stdout
+    cluster.run("node1", "kc-maintenance off")
 
 
 def test_guest_moves_to_the_peer_when_its_node_loses_the_lan(cluster: ContainerPair) -> None:

@@ -107,6 +107,7 @@ def test_failover_syncs_three_times_for_each_guest(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web2", DISCONNECTED)
     node.facts({"even/web2": ""})
+    node.answer("drbdadm", "get-gi", "echo 0000000000002000:0:0:0:1:1:0:0:0:0")
     chain = [("kc-quorum", 0), ("kc-failover", 0), ("kc-promote web2", 0), ("kc-fence-peer web2", 5)]
     with node.beating():
         counts = [waits(node.base, node.unit(*line.split()), status=status, environment=node.environment())

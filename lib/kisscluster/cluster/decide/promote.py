@@ -34,7 +34,8 @@ def verdict(node: NodeFacts, vm: VmFacts) -> Verdict:
     if vm.unfinished:
         return Verdict(Promotion.WAIT, UNFINISHED)
     found = verdict_for_tools(node, vm)
-    lacks_copy = found.kind == Promotion.GO and vm.me.disk not in GOOD_DISK
+    # Without a connection DRBD refuses such a copy itself, and kc-promote then takes a half promotion back
+    lacks_copy = found.kind == Promotion.GO and vm.connected and vm.me.disk not in GOOD_DISK
     return Verdict(Promotion.WAIT, NO_GOOD_COPY) if lacks_copy else found
 
 

@@ -302,4 +302,5 @@ def test_guest_gets_a_new_vm_generation_id_if_kc_resolve_keeps_a_copy_that_drbd_
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 0
+    node.drbd("web1", "WFConnection Primary/Unknown UpToDate/Outdated r")
     assert generation(node) != first

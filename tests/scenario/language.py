@@ -56,6 +56,8 @@ FAULTS: dict[str, str] = {
     "fail disk": f"{_NODE} {_VM}",
     "mend disk": f"{_NODE} {_VM}",
     "replace disk": f"{_NODE} {_VM}",  # with an empty one
+    "late disk": f"{_NODE}(?: {_VM})?",  # it is missing after each later boot; without a guest: all guests' disks
+    "show disk": _NODE,
     # without a guest: all disks of the node, also its system disk
     "hang disk": f"{_NODE}(?: {_VM})?",
     "delay disk": f"{_NODE} {_SECONDS}",  # the disk completes one request in that time

@@ -33,6 +33,7 @@ NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
 PLANNED = 0.15  # of the other runs: planned work alone
 FAILED_DISK = 0.2  # of the rest: a guest leaves its failed disk
 OLD_INSTANCE = 0.3  # of those: its node falls silent, and returns when the guest has ended on the peer
+LATE_DISKS = 0.2  # of the runs that are left: a boot does not find the guests' disks
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -83,6 +84,8 @@ class Searcher:
             found = self.on_servers(episodes.planned_work(self.rng), base)
         elif self.rng.random() < FAILED_DISK:
             found = self.from_a_failed_disk(at_site)
+        elif self.rng.random() < LATE_DISKS:
+            found = self.with_late_disks(at_site)
         else:
             found = self.at_a_site() if at_site else self.on_a_small_pair()
         self.owed += (spent() - before) * (self.at_sites - at_site)
@@ -102,6 +105,14 @@ class Searcher:
         if at_site:
             return self.on_servers(steps, rng.choice(list(SITES)))
         return self.attempt(steps, rng.getrandbits(32), rng.choice((0.0, 0.0, 0.3, 1.0)), rng.randrange(BASES))
+
+    def with_late_disks(self, at_site: bool) -> Found | None:
+        rng = self.rng
+        steps = episodes.late_disks(rng, random_faults.EVERY_MOVE if at_site else random_faults.MOVES)
+        base, lag = (rng.choice(list(SITES)), 0.0) if at_site else (rng.randrange(BASES), rng.choice((0.0, 0.3, 1.0)))
+        if rng.random() < 0.3:
+            return self.on_servers(steps, base, lag)
+        return self.attempt(steps, rng.getrandbits(32), lag, base)
 
     def at_a_site(self) -> Found | None:
         rng = self.rng

@@ -55,6 +55,7 @@ CRITICAL, WARNING = Level.CRITICAL, Level.WARNING
 # fmt: off
 # Commands and advice that several rows share
 ABSENT = "{node} does not have {guests} yet: {effect}"
+APPEARS = "it is attached by itself once you unlock or connect it"
 ADJUST, EDITOR, RESTART = "kc-adjust -v {vm}", "editor {file}", "systemctl restart kc-heartbeat.service"
 EDIT, INSTALL = (EDITOR, "", "edit"), ("apt install {what}", "", "package")
 FETCH, HOSTNAME = ("scp -p {peer}:{what} {what}", "", "file"), ("hostnamectl hostname {what}", "", "hostname")
@@ -367,15 +368,16 @@ ALARMS = {
     "unready:file": Row(CRITICAL, MISSING, *FETCH),
     "unready:kvm": Row(CRITICAL, MISSING, "modprobe kvm_intel || modprobe kvm_amd; ls -l /dev/kvm",
         "if modprobe fails, switch virtualisation on in the BIOS", "kvm"),
-    "disk:no_group": Row(CRITICAL, "there is no {missing}", "lsblk --fs; vgs",
-        "the command shows which disk is empty: name it in the inventory and install again, or type vgcreate", "group",
+    "disk:no_group": Row(CRITICAL, "its disk is missing: there is no {missing}", "lsblk --fs; vgs",
+        APPEARS + "; for a new disk, see /usr/share/doc/kisscluster/replace.md", "group",
         topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk holds the copies of many guests
-    "disk:no_volume": Row(CRITICAL, "its volume is not there",
+    "disk:no_volume": Row(CRITICAL, "its disk is missing: its volume does not exist, or is not active",
         "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}", "", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),
     "disk:answers": Row(CRITICAL, "its disk has failed, and answers again", ADJUST, "", "attach"),
 
     # A guest's disk
+    "disk:missing": Row(CRITICAL, "its disk on {node} is missing", "lsblk --fs", APPEARS),
     "disk:replace": Row(CRITICAL, "its disk on {node} has failed", "",
         "replace it: see /usr/share/doc/kisscluster/replace.md"),
     "disk:repair": Row(CRITICAL, "its disk on {node} has failed", "",
@@ -429,6 +431,8 @@ ALARMS = {
     "down:unsure": Row(CRITICAL, *ACCEPT),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",
         "kc-resolve {vm}", "repair that disk; or accept the loss"),
+    "down:newest_missing": Row(CRITICAL, "not running: the peer's missing disk has data that this node lacks",
+        "kc-resolve {vm}", "unlock or connect that disk, and nothing is lost; or accept the loss"),
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),

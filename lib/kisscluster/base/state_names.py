@@ -73,6 +73,7 @@ class Run:
     TURN = RunFile("turn").by("kc_failover")
     CLAIM = RunFolder("claim").by("markers")
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
+    MISSING_DISK = RunFolder("local/missing").by("missing_disk")
     UNSTARTED = RunFolder("unstarted").by("periodic")
     OLD_RESET = RunFile("local/reset")  # left by version 0.4
 

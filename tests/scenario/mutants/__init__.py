@@ -139,7 +139,7 @@ RULES = {
     25: "Good beside a failed disk is not good", 27: "Mark first, check second",
     23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
     28: "One machine is the peer", 29: "Missing permits no write",
-    88: "No guest on a partly good copy", 89: "An old instance never writes again"}
+    85: "A late disk", 88: "No guest on a partly good copy", 89: "An old instance never writes again"}
 
 MUTANTS = [
     Mutant("01-links-are-read-twice", "the peer's state and the ping address are read at different times", {
@@ -371,6 +371,10 @@ MUTANTS = [
         "cluster.commands.kc_vm_start.disk_refusal": answers(lambda *_: "")}),
     Mutant("05-a-restart-on-a-failed-disk", "systemd restarts a crashed QEMU on any disk", {
         "cluster.commands.kc_vm_start.disk_refusal": answers(lambda *_: "")}),
+    Mutant("85-a-missing-disk-has-failed", "a resource connects without a disk that has not appeared yet", {
+        "cluster.act.missing_disk.awaits_disk": becomes(lambda call, name: False)}),
+    Mutant("85-a-guest-waits-for-its-home-disk", "a guest never starts beside a disk that is missing for good", {
+        "cluster.act.missing_disk.PATIENCE": lambda _: inf}),
     Mutant("88-attach-under-a-guest", "a repaired disk is attached under a guest with several volumes", {
         "cluster.decide.safety_rules.attach_refusal": answers(lambda *_: "")}),
     Mutant("88-a-rebooted-peer-unfreezes-half-a-copy", "a frozen guest on a partly good copy connects to any peer", {

@@ -21,6 +21,7 @@ REPAIRS = {
     r"repair the network|check the(?:ir)? firewalls": f"{LAN}|{NETWORK.format(network='storage')}",
     r"repair that device": "ping address on|switch on|pings .*",
     r"repair that disk|repair it if you can|replace it": "mend disk .*",
+    r"unlock or connect": "show disk .*",
     r"check that disk and its controller|read `hung`": "wake disk .*",
     r"free some space|df -h": "free run .*",
 }

@@ -24,6 +24,7 @@ ALONE = 12.0  # seconds in which it then runs what the peer ran
 FENCING = 10.0  # seconds more with a fence command: the second node waits twice the deadtime
 UNFENCED = 45.0  # seconds for which a guest may stay frozen beside a dead peer
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
+LATE_DISK = 170.0  # seconds after which no guest waits for a missing disk; with IDLE, that is under three minutes
 HEARD = 3.0  # seconds after which nodes that hear each other know where a guest runs
 LAN_KNOWN = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
 WOKEN = 1.8  # seconds in which a command that was woken looks, unless it runs; one that failed is held back for one
@@ -136,7 +137,8 @@ class Deadlines:
             peer_keeps_disk = peer.on and (side.peer.backing.hangs or crashed) and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
-            if newest and (mirrored_at_home or ahead_alone):
+            waited = asked and self.hear_each_other() and world.truth.missing_disks[peer.name, vm].lasted > LATE_DISK
+            if newest and (mirrored_at_home or ahead_alone or (waited and drbd.disk in GOOD)):
                 return node
         return ""
 

@@ -67,6 +67,8 @@ class Side:
         self.content = 0
         self.outdated = -99.0  # when it last was
         self.broken = False  # the disk below answers with errors
+        self.is_late = False  # a boot does not find the disk below
+        self.missing = False  # so it does not exist now
         self.backing = Backing(mirror.clock)
         self.released = False  # it was frozen, and a handler's answer let the writes go
         self.state: Resource | None = None
@@ -377,7 +379,7 @@ class Side:
         if self.state is None:
             self.up(life)
         state = self.need()
-        if self.broken and state.disk is Disk.DISKLESS:
+        if (self.broken or self.missing) and state.disk is Disk.DISKLESS:
             raise Refused(1, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")
         stood_alone = state.conn is Conn.STANDALONE
         try:

@@ -35,7 +35,7 @@ def _carry_out(side: Side, life: Life, words: tuple[str, ...]) -> str | None:
         case ("attach",):
             return side.adjust(life, connects=False)
         case ("get-gi",):
-            if side.broken:
+            if side.broken or side.missing:
                 raise Refused(20, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")
             return side.meta.identifiers()
         case ("invalidate",):

@@ -14,6 +14,7 @@ Timed = list[tuple[float, str]]  # seconds since the run began, and a line
 LASTS = (0.4, 2.0, 2.0, 4.0, 10.0, 30.0, 50.0, 75.0, 130.0, inf, inf, inf)  # seconds
 APART = (0.0, 0.5, 2.0, 4.0, 8.0, 8.0, 15.0, 15.0, 30.0, 62.0, 125.0)  # seconds from one episode to the next
 RESYNCS = (20, 120, 300)  # seconds
+LATENESS = (6.0, 10.0, 15.0, 35.0, 65.0, 125.0, 140.0, 200.0, inf)  # seconds from a power-on until the disks appear
 BOOTS = (5, 420)  # seconds
 # What makes guests leave a node
 DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "panic", "hang disk"))
@@ -123,6 +124,24 @@ def old_instance(rng: random.Random) -> list[Draw]:
     steps += [Draw(about(rng, (8.0, 20.0, 75.0)), 0, 0.0, line) for line in ends]
     back = about(rng, APART[:-2])
     return steps + [Draw(back if move is first else 0.0, 0, 0.0, move.repair) for move in (first, *others)]
+
+
+def late_disks(rng: random.Random, moves: list[Move]) -> list[Draw]:
+    """One node or both boot without their disks, which come later or never. Often one copy is newer by then."""
+    late = rng.choice((NODES, NODES, NODES[:1], NODES[1:]))
+    timed = [(0.0, f"late disk {node}{rng.choice(('', '', ' web1'))}") for node in late]
+    cut = about(rng, APART[:-2])
+    for node in NODES if rng.random() < 0.6 else late:
+        off = cut + rng.choice((0.0, 0.0, about(rng, APART[:-2])))
+        boots = [(off, f"power off {node}"), (off + about(rng, APART[:-1]), f"power on {node}")]
+        timed += boots if rng.random() < 0.75 else [(off, f"reboot {node}")]
+    back = max(time for time, _ in timed)
+    timed += [(back + lasts, f"show disk {node}") for node in late if (lasts := about(rng, LATENESS)) < inf]
+    if rng.random() < 0.6:
+        begin = rng.choice((0.0, rng.uniform(0.0, max(time for time, _ in timed))))
+        steps = episode(rng, rng.choice(rng.choice(by_kind(moves))), about(rng, LASTS))
+        timed += [(begin + time, line) for time, line in steps]
+    return in_order(timed)
 
 
 def planned_work(rng: random.Random) -> list[Draw]:

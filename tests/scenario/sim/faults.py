@@ -15,7 +15,7 @@ from tests.scenario.sim.typed import Typed
 from tests.scenario.sim.world import World
 
 HARMLESS = ("type", "power on", "wake", "plug", "restore", "pass", "join", "switch on", "ping address on", "continue",
-            "mend", "replace", "free", "quick", "resync", "boot")
+            "mend", "replace", "free", "quick", "resync", "boot", "late", "show")
 PANIC_REBOOTS = 5.0  # seconds: kernel.panic=5
 
 
@@ -228,6 +228,16 @@ def _replace_disk(world: World, node: str, vm: str) -> None:
     side.reattach()
 
 
+def _late_disk(world: World, node: str, vm: str) -> None:
+    for side in world.machines[node].sides():
+        side.is_late |= vm in ("", side.mirror.name)
+
+
+def _show_disk(world: World, node: str) -> None:
+    for side in world.machines[node].sides():
+        side.is_late = side.missing = False
+
+
 def _hang_disk(world: World, node: str, vm: str) -> None:
     machine = world.machines[node]
     if not machine.on:
@@ -356,6 +366,7 @@ FAULTS: dict[str, Callable[..., None]] = {
     "reorder": _reorder, "narrow": _narrow, "pass": _pass, "part": _part(True), "join": _part(False), "switch": _switch,
     "ping address": _ping_address, "pings": _pings, "kill": _kill, "end": _end, "stop": _stop, "continue": _continue,
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
+    "late disk": _late_disk, "show disk": _show_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,
     "variables": _variables, "rehearsal": _rehearsal,

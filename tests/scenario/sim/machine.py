@@ -90,6 +90,8 @@ class Machine:
         self.woken = False  # kc-failover is to look, and has not begun to
         self.sync_takes(self.slow)
         self.var.locks.clear()
+        for side in self.sides():
+            side.missing = side.is_late
         self.guests: dict[str, Guest] = {}
         self.links: deque[tuple[float, str]] = deque(maxlen=32)  # what stood in that file, from when on
         self.logged: dict[str, str] = {}  # the last line about each subject since it booted
@@ -304,7 +306,10 @@ class Machine:
 
     def execute(self, argv: tuple[str, ...], timeout: float) -> Completed:
         """A child of the current process, waited for."""
-        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump", "role", "new-resource", "new-minor"):
+        if argv[:2] == ("drbdadm", "sh-ll-dev"):
+            side = self.world.mirrors[argv[-1].removesuffix("/0")].sides[self.name]
+            return Completed(0, "/dev/null/missing" if side.missing else "/dev/null", "")
+        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "dump", "role", "new-resource", "new-minor"):
             return Completed(0, "", "")  # its files are good, and have one volume
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))

@@ -181,6 +181,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
              "why_unwritable": why_unwritable, "drbd_version": lambda: "8.4.11", "is_attached": is_attached,
+             "is_created": lambda name: here().world.mirrors[name].sides[here().name].state is not None,
              "processor": lambda: None, "interfaces_with": lambda file: [], "past_log": lambda: ""},
     kvm_cpu: {"supported_features": lambda: None},
     sockets: {"attached": lambda path: False},

@@ -89,16 +89,18 @@ AT_A_SITE: list[Move] = [
     *_both("rehearsal {node} web1 times out", "rehearsal {node} web1 passes"),
     *_both("rehearsal {node} web1 fails", "rehearsal {node} web1 passes"),
 ]
+# These show only after a boot
+LATE: list[Move] = [*_both("late disk {node}", "show disk {node}"), *_both("late disk {node} web1", "show disk {node}")]
 GUESTS = ("web1", "web2", "web3")
 EVERY_MOVE = list(dict.fromkeys(Move(move.fault.replace("web1", vm), move.repair.replace("web1", vm))
-                                for move in [*MOVES, *RARE, *SLOW, *NOISE, *AT_A_SITE] for vm in GUESTS))
+                                for move in [*MOVES, *RARE, *SLOW, *NOISE, *AT_A_SITE, *LATE] for vm in GUESTS))
 PROGRAMS = ("kc-failover",) * 4 + ("kc-promote",) * 4 + ("kc-fence-peer",) * 3 + ("kc-heartbeat",) * 2 + ("kc-outdate",)
 LOOKS = ("links", "wake/failover", *[f"{name}/web1" for name in (
     "drbd", "ahead", "even", "yields", "claim", "peer/drbd", "peer/ahead", "peer/yields", "peer/claim", "split-brain",
     "local/running", "pending")])
 STALLS = (0.05, 0.3, 0.7, 1.2)
 FROM_OUTSIDE = ("power on", "unplug", "plug", "drop", "pass", "restore", "delay node", "replace", "duplicate",
-                "reorder")
+                "reorder", "late", "show")
 MOST_KILLS = 2  # the third failure of a QEMU in ten minutes is left to a person
 
 

@@ -62,6 +62,7 @@ class Truth:
         self.closed = histories()  # it takes no guests, and waiting does not change that
         self.disk_hangs = histories()
         self.failed_disks = histories()
+        self.missing_disks = histories()  # while the node works, and could notice that
         self.qemu_hangs = histories()
         self.could_run = histories()  # the guest could boot there, and would have a LAN
         self.would_help = histories()  # likewise, unless a disk there is known to hang
@@ -98,6 +99,8 @@ class Truth:
                 self.would_help[node, vm].note(helps and is_good)
                 self.blocked[node, vm].note(stuck or not takes or not (is_good_there or vm in syncing))
                 self.failed_disks[node, vm].note(world.mirrors[vm].sides[node].broken)
+                is_missing = world.mirrors[vm].sides[node].missing and not has_flag(machine, "maintenance")
+                self.missing_disks[node, vm].note(is_missing and works(machine))
 
     def is_known_to_hang(self, node: str) -> bool:
         """A guest's writes wait for a slow disk on either node, so that is no reason to keep it away."""

@@ -3,12 +3,14 @@
 import re
 from collections.abc import Callable
 
+from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Runner
 
 REFUSED = 11  # the disk is open, the peer is primary, or the fence handler refused
 NOT_UP = 10  # unknown minor or connection, already so
 NO_GOOD_COPY = 17  # needs access to UpToDate data
 UNREAD = (1, 10)  # also returned if drbdadm cannot parse its files, or finds no such resource for this host
+TIMED_OUT = (20, Exit.TIMEOUT)  # by drbdadm's own limit, or by ours. The kernel may still do what was asked
 WRAPPER = "/usr/libexec/kisscluster/drbdadm"  # our wrapper, also called by the kernel: reads only the one resource
 
 
@@ -39,10 +41,10 @@ def down(runner: Runner, name: str) -> Completed:
 
 
 def adjust(runner: Runner, name: str) -> Completed:
-    """Apply the resource's file."""
+    """Apply the resource's file. A timeout shows no failed disk, so the next call continues the work."""
     ended = _do(runner, "adjust", name)
-    if ended.status:  # adjust first tries to attach a failed disk, and then skips the remaining steps
-        _detach_part(runner, name)
+    # adjust first tries to attach a failed disk, and then skips the remaining steps
+    if ended.status not in (0, *TIMED_OUT) and _detach_part(runner, name).status not in TIMED_OUT:
         connect(runner, name)
     return ended
 
@@ -52,16 +54,15 @@ def attach(runner: Runner, name: str, volumes: list[str]) -> Completed:
     _do(runner, "new-resource", name)
     _do(runner, "new-minor", name)
     ended = _do(runner, "attach", *volumes)
-    if ended.status:
+    if ended.status not in (0, *TIMED_OUT):
         _detach_part(runner, name)
     return ended
 
 
-def _detach_part(runner: Runner, name: str) -> None:
+def _detach_part(runner: Runner, name: str) -> Completed:
     """A secondary connects with all volumes or with none. Otherwise it could overwrite a part of the peer's copy."""
-    roles = set(_call(runner, runner.query, "role", name).stdout.split())
-    if roles == {"Secondary/Unknown", "Unconfigured"}:
-        detach(runner, name)
+    roles = _call(runner, runner.query, "role", name)
+    return detach(runner, name) if set(roles.stdout.split()) == {"Secondary/Unknown", "Unconfigured"} else roles
 
 
 def detach(runner: Runner, name: str) -> Completed:

@@ -11,9 +11,10 @@ from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import cut_resync, drbd, markers
 from kisscluster.cluster.act.closed_ports import close_ports
+from kisscluster.cluster.act.missing_disk import awaits_disk
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.act.resync_checksums import agree_with_peer
-from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, vm_argument
+from kisscluster.cluster.arguments import checked_vm_name, is_typed, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import shields_from_reset
@@ -79,12 +80,14 @@ def attach_only(call: Call, name: str) -> Completed:
     return drbd.attach(call.runner, name, missing) if missing else cut_resync.DONE
 
 
-def adjust(call: Call, name: str, may_connect: bool) -> Exit:
+def adjust(call: Call, name: str, may_connect: bool, is_primary: bool = False) -> Exit:
+    """After a timeout a secondary stays disconnected, and the next tick tries again. A guest cannot wait for that."""
     if (ended := cut_resync.begin_anew(call, name)).status:
         call.error(f"{name}: not attached: the check for a cut resync failed: {ended.status}: {ended.message}")
-        connect_only(call, name, may_connect)
+        connect_only(call, name, may_connect and (is_primary or ended.status != Exit.TIMEOUT))
     elif (ended := drbd.adjust(call.runner, name) if may_connect else attach_only(call, name)).status:
         call.error(f"{name}: drbdadm {'adjust' if may_connect else 'attach'}: {ended.status}: {ended.message}")
+        connect_only(call, name, may_connect and is_primary and ended.status in drbd.TIMED_OUT)
     return Exit.UNAVAILABLE if ended.status else Exit.OK
 
 
@@ -105,6 +108,9 @@ def work(call: Call) -> int:
         # ask the kernel: the heartbeat's state may be from before DRBD found a split brain
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
+        if mine is None and awaits_disk(call, vm.name):
+            call.answer(vm=vm.name, adjusted=False)
+            return Exit.UNAVAILABLE if is_typed(call) else Exit.AGAIN  # systemd would log a failure at every tick
         behind = is_behind(node, facts)
         if behind and (facts.peer_primary or facts.peer.takeover):
             # no handler waits for a failed disk
@@ -128,7 +134,7 @@ def work(call: Call) -> int:
         if why := attach_refusal(node, facts):
             call.refuse(f"{vm.name}: {why}")
             connect_only(call, vm.name, may_connect)
-        status = Exit.UNSAFE if why else adjust(call, vm.name, may_connect)
+        status = Exit.UNSAFE if why else adjust(call, vm.name, may_connect, facts.primary)
         # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and may_connect and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)

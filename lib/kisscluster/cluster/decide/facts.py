@@ -21,6 +21,7 @@ SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
 TAKEOVER = "takeover"  # the value of the fact ahead/VM in a heartbeat, if that marker exists too
+OVERDUE = "overdue"  # the value of local/missing/VM, once the guest no longer waits for that disk
 BOOT_TIME = 900  # seconds that a server gets for its boot; the role `upgrade` has the same default
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
@@ -160,6 +161,7 @@ class Copy(NamedTuple):
     claim: bool = False
     ahead: bool = False
     takeover: bool = False  # it has taken the guest over, and must not connect to an old instance
+    missing: str = ""  # not empty while its disk has not appeared there, so that its resource stays down
     running: bool = False
     failed: bool = False  # its QEMU failed too often there
     off: bool = False  # the guest powered itself off there
@@ -181,6 +183,11 @@ class Copy(NamedTuple):
     @property
     def primary(self) -> bool:
         return self.drbd is not None and self.drbd.primary
+
+    @property
+    def has_reported(self) -> bool:
+        """Of the peer: it is known whether its copy is in use."""
+        return self.drbd is not None or self.yields or bool(self.missing)
 
     @property
     def disk(self) -> str:

@@ -122,6 +122,8 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     needs_claim = vm.frozen or vm.rewriting or vm.handler or start_needs_claim
     if vm.me.claim and not needs_claim:
         out.append(Action(Verb.DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))
+    if vm.me.missing and mine is not None:
+        out.append(Action(Verb.DROP, vm.name, "its disk has appeared", mark=Run.MISSING_DISK))
     if vm.pending and (vm.primary or not wanted(decision, node, vm)):
         out.append(Action(Verb.DROP, vm.name, "it is no longer waiting", mark=Run.PENDING))
     return out

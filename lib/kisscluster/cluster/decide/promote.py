@@ -75,7 +75,7 @@ def _disconnected(node: NodeFacts, vm: VmFacts, disk: str) -> Verdict:
         return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
     if vm.peer_primary and node.alive:
         return Verdict(Promotion.REFUSE, "the disks are not connected, and the peer uses its own")
-    heard = not node.alive or vm.peer.yields or vm.peer.drbd is not None
+    heard = not node.alive or vm.peer.has_reported
     if heard and may_go_alone(node, vm):
         return Verdict(Promotion.GO_ALONE, "the disks are not connected, and the other copy cannot be newer")
     if vm.peer.ahead:

@@ -2,7 +2,7 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
-from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, OVERDUE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 
 
@@ -168,7 +168,7 @@ def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
 
 def may_have_old_instance(node: NodeFacts, vm: VmFacts) -> bool:
     """True unless DRBD or a current report shows that no frozen QEMU on the peer waits for a connection."""
-    reports_secondary = (vm.peer.drbd is not None or vm.peer.yields) and not vm.peer.primary
+    reports_secondary = vm.peer.has_reported and not vm.peer.primary
     return not (vm.connected or node.missing or (node.alive and not node.stale and reports_secondary))
 
 
@@ -272,8 +272,10 @@ def is_first_choice(node: NodeFacts, vm: VmFacts) -> bool:
     drbd = vm.me.drbd
     if drbd is not None and drbd.connected:
         mine, peers = drbd.disk == "UpToDate", drbd.peer_disk == "UpToDate"
-    else:
+    elif vm.me.ahead != vm.peer.ahead:
         mine, peers = vm.me.ahead, vm.peer.ahead
+    else:
+        mine, peers = vm.me.missing != OVERDUE, vm.peer.missing != OVERDUE
     return mine if mine != peers else preferred_here(node, vm)
 
 

@@ -45,6 +45,8 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[s
     """For a guest that runs nowhere: why it is not about to start, or "". `vms`: all guests."""
     if running_where(node, vm) != "nowhere" or vm.stopped:
         return ""
+    if vm.me.missing:
+        return "its disk on this node is missing"
     if pending := local.run.read(Run.PENDING / vm.name):
         return pending
     if failover_stalled(local.run, clock.boottime()):
@@ -54,6 +56,8 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[s
     decision = decide(node).kind
     if not node.alive or decision == Share.HOLD or vm.moving or belongs_here(decision, node, vm):
         return ""
+    if vm.peer.missing:
+        return "it waits up to two minutes for its disk on the peer"
     files = FOLDERS[CONFIG].peer
     if node.conflict and not local.run.has(files / vm.name) and local.run.names(files):
         return f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf"

@@ -164,6 +164,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
     if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)
+    if is_lone_secondary and vm.peer.missing and vm.peer.ahead and not vm.me.ahead:
+        return problem("down:newest_missing", vm.name)
     if not node.maintenance and (waits := _awaits_good_copy(node, vm)):
         return waits
     if node.me.unable and (vm.at_home or not node.alive):
@@ -212,9 +214,10 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     drbd = vm.me.drbd
     if node.stale:  # the kernel's state is still current
         return [problem("frozen:waiting", vm.name)] if vm.frozen else []
+    missing = [problem("disk:missing", vm.name, PEER, node=PEER)] if node.alive and vm.peer.missing else []
     if drbd is None:
-        return [problem("resource:down", vm.name, node=ME)]
-    if vm.split_brain:
+        return [problem("disk:missing" if vm.me.missing else "resource:down", vm.name, node=ME), *missing]
+    if vm.split_brain and not missing:
         return [problem("split:both", vm.name)]
     if drbd.even:
         return []
@@ -222,7 +225,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
     other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk in GOOD_DISK
-    failed = [
+    failed = missing + [
         problem("disk:replace" if other_is_complete else "disk:repair", vm.name, node=name)
         for disk, name in ((drbd.disk, ME), (drbd.peer_disk, PEER))
         if disk in FAILED_DISK

@@ -81,6 +81,11 @@ def read() -> dict[str, Drbd]:
     }
 
 
+def exists(disk: str) -> bool:
+    """A disk below DRBD. udev creates the name of a logical volume once that is ready."""
+    return os.path.exists(system_path(disk))
+
+
 def _device(volume: str) -> str:
     return os.path.basename(os.path.realpath(f"{by_res()}/{volume}"))
 
@@ -186,6 +191,11 @@ def volumes(name: str) -> list[str]:
     """The devices of a guest's disks, in order. Empty if its resource is not up."""
     found = [volume for volume in State(by_res()).names(name) if volume.isdecimal()]
     return [f"{by_res()}/{name}/{volume}" for volume in sorted(found, key=int)]
+
+
+def is_created(name: str) -> bool:
+    """The resource has its devices, with or without disks."""
+    return bool(volumes(name))
 
 
 def device_size(device: str) -> int:

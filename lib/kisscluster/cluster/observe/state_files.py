@@ -207,6 +207,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -
         claim=run.has(Run.CLAIM.at(whose) / name),
         ahead=ahead,
         takeover=takeover,
+        missing=run.read(Run.MISSING_DISK.at(whose) / name) or "",
         running=run.has(Run.RUNNING.at(whose) / name),
         failed=run.has(Run.FAILED.at(whose) / name),
         off=run.has(Run.OFF.at(whose) / name),

@@ -1,0 +1,34 @@
+"""A resource stays down until all its disks exist (docs/data-safety.md, "A late disk")."""
+
+from contextlib import suppress
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.decide.facts import OVERDUE
+from kisscluster.cluster.observe import kernel
+
+PATIENCE = 120.0  # seconds for which a guest waits for the disk at home; mdadm alone waits 30 for a lost member
+
+
+def _value(before: str | None) -> str:
+    """When the disk was first missed, or OVERDUE."""
+    if before is None:
+        return f"{clock.boottime():.0f}"
+    return before if before.isdecimal() and clock.boottime() - int(before) < PATIENCE else OVERDUE
+
+
+def awaits_disk(call: Call, name: str) -> bool:
+    """For a resource that is down. One that still has its devices has failed in use, and connects without a disk."""
+    disks = [] if kernel.is_created(name) else drbd.backing_disks(call.runner, name)
+    missing = [disk for disk in disks if not kernel.exists(disk)]
+    before = call.run.read(Run.MISSING_DISK / name)
+    if missing:
+        report = call.error if before is None else call.refuse  # the journal gets it once, not at every tick
+        report(f"{name}: its disk {missing[0]} is missing: it is attached once it appears")
+    elif before is not None:
+        call.log(f"{name}: its disk has appeared")
+    with suppress(OSError):  # a full /run must not keep a disk from being attached
+        call.write_or_remove(call.run, Run.MISSING_DISK / name, _value(before) if missing else "")
+    return bool(missing)

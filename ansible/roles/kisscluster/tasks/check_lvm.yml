@@ -14,9 +14,18 @@
   failed_when: kisscluster_groups.rc | default(0) not in [0, 2]
   check_mode: false
 
+# LVM names an encrypted disk by its link in /dev/mapper
+- name: Resolve the volume group's device names
+  ansible.builtin.command:
+    argv: "{{ ['realpath', '--canonicalize-missing'] + kisscluster_pvs }}"
+  register: kisscluster_real_pvs
+  changed_when: false
+  check_mode: false
+  when: kisscluster_pvs | length > 0
+
 - name: Check that the volume group is on the listed disks
   ansible.builtin.assert:
-    that: kisscluster_wanted_pvs | difference(kisscluster_pvs) | length == 0
+    that: kisscluster_wanted_pvs | difference(kisscluster_real_pvs.stdout_lines) | length == 0
     fail_msg: >-
       The volume group {{ kisscluster_volume_group }} is on {{ kisscluster_pvs | join(', ') }},
       not on {{ kisscluster_wanted_pvs | join(', ') }} (kisscluster_disks).

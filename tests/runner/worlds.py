@@ -17,7 +17,7 @@ MARKS = {"worlds": "hours and not rare and not by_name", "rare": "rare and not b
 # For PART=NAME. A file belongs to the first one whose pattern it matches.
 NAMED = {
     "scenarios": r"/test_scenarios\.py",
-    "installations": r"/virtual/test_(whole_way|playbooks|stock_networks)|/stock/",
+    "installations": r"/virtual/test_(whole_way|playbooks|stock_\w+)|/stock/",
     "volumes": r"/virtual/test_(\w*volumes|failed_disk|long_resync|good_copy|drbd_model)",
     "kernel": r"/virtual/",
     "playbooks": r"/container/\w*(playbook|install|upgrade|repository|releases|_page|managers|one_machine)",

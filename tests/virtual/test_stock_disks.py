@@ -19,6 +19,7 @@ from tests.lab.stock_disks import MEMBERS, PATIENCE, PairWithMembers
 
 LUKS, RAID = "/dev/mapper/guests", "/dev/md0"
 IS_MISSING = "kc-status | grep -q 'its disk.* is missing'"
+CHECKS = "while sleep 2; do kc-check | head -1; done > /run/checks"
 
 
 def with_passphrase(heading):
@@ -94,12 +95,22 @@ def guests_move_to_a_raid(pair, desk):
     members = " ".join(f"/dev/disk/by-id/virtio-{name}" for name in MEMBERS)
     (recipe,) = steps(section("move-disks", "Move the volumes"))
     script = recipe.script.replace("/dev/disk/by-id/OLD_DISK", LUKS).replace("/dev/disk/by-id/NEW_DISK", RAID)
+    places, boots = {vm: pair.dots(vm).last().node for vm in VMS}, [pair.boots(node) for node in NODES]
+    for vm, node in places.items():
+        mark(pair, node, vm)
+    pair.both(f"systemd-run --unit=checks sh -c '{CHECKS}'", PATIENCE)
     for node in NODES:
         pair.plug(node)
         pair.wait_until(node, f"ls {members}")
-        pair.run(node, f"mdadm --create {RAID} --run --level=1 --raid-devices=2 {members} && "
-                       f"/usr/share/mdadm/mkconf > /etc/mdadm/mdadm.conf && sh -ec {shlex.quote(script)}", PATIENCE)
+        before = {vm: pair.acknowledged(vm) for vm in VMS}
+        print(pair.run(node, f"mdadm --create {RAID} --run --level=1 --raid-devices=2 {members} && /usr/share/mdadm/"
+                             f"mkconf > /etc/mdadm/mdadm.conf && sh -ec {shlex.quote(script)}", PATIENCE).stdout)
+        assert all(pair.acknowledged(vm) > before[vm] for vm in VMS)
     is_whole(pair)
+    for checks in pair.both("systemctl stop checks; cat /run/checks", PATIENCE):
+        print(checks)
+        assert "OK" in checks and "CRITICAL" not in checks
+    assert all(marked(pair, node, vm) for vm, node in places.items()) and boots == list(map(pair.boots, NODES))
     desk.type(f"sed -i s,{LUKS},{RAID}, pair.yml")
     desk.type(steps(section("move-disks", "Update the inventory"))[0].script)
 

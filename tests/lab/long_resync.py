@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import json
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -24,8 +23,6 @@ MORE = {"web3": Vm("node1", 12, 7792), "web4": Vm("node2", 13, 7793)}
 LAST = "web4"  # it needs longer to shut down, so its node still serves the others' disks for a while
 SLOW = 180  # seconds
 HELD = "disk { c-plan-ahead 0; resync-rate 1k; }"  # DRBD rounds that down to no request at all
-SERVE = ("import sys; sys.path.insert(0, '/usr/share/kisscluster/lib'); from kisscluster.configure.api import serve; "
-         "print(serve(sys.argv[1], sys.stdin.read()))")
 
 
 @contextlib.contextmanager
@@ -196,11 +193,8 @@ class Site:
         self.type(node, "base64 -d /root/new > /root/new.deb && dpkg --force-confold -i /root/new.deb && sync")
         virtual.steady(self.pair)
 
-    def _ask(self, node: str, verb: str, request: object) -> dict[str, Any]:
-        done = self.pair.machines[node].run(f'python3 -c "{SERVE}" {verb}', SLOW * self.pair.slower,
-                                            json.dumps(request))
-        assert done.returncode == 0, done.stderr
-        return dict(json.loads(done.stdout))
+    def ask(self, node: str, verb: str, request: object) -> dict[str, Any]:
+        return playbook.ask_node(self.pair, SLOW * self.pair.slower, node, verb, request)
 
     def configure(self, folder: Path, sizes: dict[str, str]) -> playbook.Run:
         """The planner and the steps of kc-configure, for these guests and their `disks`. The nodes have no Ansible."""
@@ -209,6 +203,6 @@ class Site:
             settings = setup.vm_conf(vm, **self.pair.guests).replace(" = ", ": ")
             (folder / f"vm/{vm}.yml").write_text(f"{settings}disks: [{disks}]\n")
         with ThreadPoolExecutor(len(NODES)) as pool:
-            done = playbook.play(self._ask, NODES, folder, list(sizes), each=pool.map)
+            done = playbook.play(self.ask, NODES, folder, list(sizes), each=pool.map)
         print(*done.lines, *done.errors, sep="\n")
         return done

@@ -7,10 +7,15 @@ import runpy
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from tests.lab.build import CHECKOUT
 
+if TYPE_CHECKING:
+    from tests.lab.virtual import VirtualPair
+
+SERVE = ("import sys; sys.path.insert(0, '/usr/share/kisscluster/lib'); from kisscluster.configure.api import serve; "
+         "print(serve(sys.argv[1], sys.stdin.read()))")
 PLUGIN = runpy.run_path(str(CHECKOUT / "ansible/plugins/action/guests.py"))
 Ask = Callable[[str, str, Any], dict[str, Any]]  # node, verb, request: the answer of configure.api.serve
 Step = dict[str, Any]
@@ -27,6 +32,12 @@ class Run(NamedTuple):
 
 def kind(step: Step) -> str:
     return str(step["//class"])
+
+
+def ask_node(pair: VirtualPair, timeout: float, node: str, verb: str, request: object) -> dict[str, Any]:
+    done = pair.machines[node].run(f'python3 -c "{SERVE}" {verb}', timeout, json.dumps(request))
+    assert done.returncode == 0, done.stderr
+    return dict(json.loads(done.stdout))
 
 
 def play(

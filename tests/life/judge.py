@@ -136,6 +136,8 @@ class Judge:
             else:
                 self.expect(data == guest.data, "a guest has the expected version",
                             f"{name} holds {data}; expected {guest.data}")
+                third = self.pair.read(name, 2) if 2 in self.pair.node1.up[name] else data
+                self.expect(third == data, "each disk keeps its place", f"the third disk of {name} lacks {data}")
                 guest.state, guest.data = "present", data
                 guest.names.append(name)
             guest.identity = self.pair.vm(name).identity or name

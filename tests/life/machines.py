@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -91,7 +92,9 @@ class Machines(Pair):
             node.flush(name, number)
 
     def marks_on_volumes(self) -> list[str]:
-        return [_mark_in(self.node1.file(path)) for path in self.node1.tags if path in self.node2.tags]
+        """Of first disks, because a removed one keeps its guest's data."""
+        paths = [path for path in self.node1.tags if path in self.node2.tags and not re.search(r"\.\d(_\d+)?$", path)]
+        return [_mark_in(self.node1.file(path)) for path in paths]
 
     def close(self) -> None:
         self.commands.close()
@@ -182,7 +185,9 @@ class Machines(Pair):
         where = node.run / "vm" / name
         where.mkdir(parents=True, exist_ok=True)
         vm = self.vm(name)._replace(bridge=(), mac=(), hardware=2, accel="tcg", cpu="qemu64")  # for any QEMU
-        argv = arguments(vm, str(where), [], Volumes([str(node.device(name, number)) for number in node.up[name]]))
+        places = range(max(node.up[name]) + 1)
+        volumes = Volumes([str(node.device(name, number)) if number in node.up[name] else None for number in places])
+        argv = arguments(vm, str(where), [], volumes)
         with (where / "output").open("w") as log:
             self.qemus[name] = subprocess.Popen([*WITH_US, "qemu-system-x86_64", *argv, "-bios", f"{self.base}/bios"],
                                                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)

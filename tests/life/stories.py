@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition,
 NAMES = ("erp", "erp-old", "db", "mail.example", "shop")  # few, so that they are used again
 MAX_GUESTS, RULES, DRAFTS = 3, 20, 25
 NODES = st.sampled_from(["node1", "node2"])
-KINDS = st.sampled_from(["plain", "imported", "scratch-disk"])
+KINDS = st.sampled_from(["three-disks", "plain", "imported", "scratch-disk"])
 STORES = st.sampled_from([*["folder", "second-folder", "double-slash", "umlaut"] * 3, "restic", "restic-umlaut"])
 WISHES = st.builds("{} {}".format, st.sampled_from([2, 1, 3, 7]), st.sampled_from([0, 3]))
 MISHAPS = st.sampled_from(["mistype", "unmount", "fill_store", *(f"wrong_clock {days}" for days in (-30, -2, 400))])
@@ -84,6 +84,11 @@ class Life(RuleBasedStateMachine):
     def retire_and_use_the_name_again(self, pick, disks, restores, kind, uses):
         again = ["restore {vm}"] if restores else []
         self.add(self.guest(pick), f"retire {{vm}} {disks}", *again, f"create {{vm}} node1 {kind}", *uses)
+
+    @rule(pick=PICK, volume=st.sampled_from(["keep", "delete"]), again=st.booleans(), before=USES, after=USES)
+    def remove_disk(self, pick, volume, again, before, after):
+        added = ["add_disk_again {vm}"] if again else []
+        self.add(self.guest(pick), f"remove_disk {{vm}} {volume}", *before, *added, *after)
 
     @rule(pick=PICK, commits=st.sampled_from([1, 1, 2, 3]), uses=USES)
     def revert(self, pick, commits, uses):

@@ -92,6 +92,29 @@ class User(Judge):
             self._edit(name, state="absent", remove_disks=True if disks == "remove" else None)
             self._configure({}, guest if disks == "remove" else None)
 
+    def remove_disk(self, name: str, volume: str = "keep") -> None:
+        """Its second one. With `volume` = delete, the user then types the command that kc-configure prints."""
+        if name not in self.named() or 1 not in self.pair.node1.up[name]:
+            return
+        self.stop(name)
+        first, _, *later = self._keys(name)["disks"]
+        self._edit(name, disks=[first, "absent", *later], backup_skip=None)
+        done = self._configure({})
+        self.expect(done.status or 1 not in self.pair.node1.up[name], "a disk can be removed", f"{name} still has it")
+        if volume == "delete":
+            self._delete_volumes(done.text)
+        self.start(name)
+
+    def add_disk_again(self, name: str) -> None:
+        if name not in self.named() or self._keys(name)["disks"][1:2] != ["absent"]:
+            return
+        self.stop(name)
+        first, _, *later = self._keys(name)["disks"]
+        self._edit(name, disks=[first, "1M", *later])
+        if not self._configure({}).status:
+            self.expect(not self.pair.read(name, 1), "a new disk is empty", f"{name} has old data")
+        self.start(name)
+
     def revert(self, commits: str) -> None:
         """Return to earlier definitions, as the example of kc-configure(8) does."""
         if len(self.commits) <= int(commits):
@@ -442,6 +465,8 @@ class User(Judge):
             keys["import"] = pair.image(f"image{len(self.guests)}", 1 << 16)
         if kind == "scratch-disk":
             keys |= {"disks": ["1M", "1M"], "backup_skip": [1]}
+        if kind == "three-disks":
+            keys["disks"] = ["1M"] * 3
         (pair.folder / "vm").mkdir(parents=True, exist_ok=True)
         pair.define(name, **keys)
 
@@ -473,6 +498,8 @@ class User(Judge):
                 self.stop(old)
                 self._edit(name, was=old)
                 return True
+        if "still has the old data" in text:
+            return self._delete_volumes(text)
         running = re.findall(r"kc-vm-stop ([\w.-]*\w)", text)
         for name in running:
             self.type("kc-vm-stop", name)
@@ -480,6 +507,13 @@ class User(Judge):
         for name in twins:
             self._edit(name, identity=str(uuid.UUID(int=len(self.guests), version=4)))
         return bool(running or twins)
+
+    def _delete_volumes(self, text: str) -> bool:
+        commands = set(re.findall(r"type on ([\w ]+): lvremove (\S*\w)", text))
+        for names, path in commands:
+            for node in [node for node in self.pair.nodes if node.name in names]:
+                node.lvm("lvremove", [path.removeprefix("/dev/")])
+        return bool(commands)
 
     def _discard_edits(self) -> None:
         self.pair.git("restore", "vm")
@@ -500,6 +534,8 @@ class User(Judge):
             done = self.type("kc-restore", "--yes", wanted.name, node=node)
         if done.status and wanted and f"{wanted.name} --as {guest.name}" in done.text.replace("'", ""):
             done = self.type("kc-restore", "--yes", wanted.name, "--as", guest.name, node=node)
+        if done.status and "still has the old data" in done.text and self._delete_volumes(done.text):
+            done = self.type("kc-restore", "--yes", typed, node=node)
         if wanted and not done.status:
             guest.data = wanted.data
         is_excused = self.faults - {"clock"}

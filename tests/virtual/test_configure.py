@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -19,10 +18,6 @@ from tests.lab.virtual import VirtualPair
 SLOW = 900.0  # seconds
 DEFAULTS = "node: node2\nmemory: 32\ncpus: 1\nbridge: br0\npool: vg1\n"
 IMPORT = "disks: [1M, 1M]\nimport: [{file: /srv/0, format: raw}, {file: /srv/1, format: raw}]\n"
-SERVE = (
-    "import sys; sys.path.insert(0, '/usr/share/kisscluster/lib'); from kisscluster.configure.api import serve; "
-    "print(serve(sys.argv[1], sys.stdin.read()))"
-)
 # The steps of each node for a guest with two images
 STEPS = {
     "node1": "Mark CreateDisk CreateDisk Attach Mark Permit Define".split(),
@@ -40,12 +35,7 @@ class Site:
         (self.folder / f"vm/{name}.yml").write_text(text)
 
     def ask(self, node: str, verb: str, request: object) -> dict[str, Any]:
-        done = self.nodes.machines[node].run(
-            f'python3 -c "{SERVE}" {verb}', SLOW * self.nodes.slowdown, json.dumps(request)
-        )
-        assert done.returncode == 0, done.stderr
-        answer: dict[str, Any] = json.loads(done.stdout)
-        return answer
+        return playbook.ask_node(self.nodes, SLOW * self.nodes.slowdown, node, verb, request)
 
     def play(self, ask: Callable[..., dict[str, Any]] | None = None) -> playbook.Run:
         with ThreadPoolExecutor(len(NODES)) as pool:

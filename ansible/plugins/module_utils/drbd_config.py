@@ -21,6 +21,7 @@ OPTIONS = """\
   }
 """
 TOKEN = r'#.*|"(?:\\.|[^"\\])*"|[{};]|[^\s{};"#]+'
+ABSENT_VOLUME = "# volume {} is absent"  # a line in the resource of a guest whose later disks keep their places
 BAD_SIZE = "at this size, DRBD can leave the last 256 KiB out of a resync"
 
 
@@ -91,6 +92,11 @@ def may_trim(found: dict[str, str], name: str, node: str, volume: str) -> bool:
     sections = (f"on {node} volume {volume} ", f"on {node} ", "")
     keys = (f"resource {name} {section}{ZEROES}" for section in sections)
     return next((found[key] for key in keys if key in found), "yes") != "no"
+
+
+def absent_volumes(text: str) -> list[int]:
+    """The numbers of the removed disks. Without that line, a gap in a hand-written resource leaves no place free."""
+    return sorted(map(int, set(re.findall(rf"(?m)^\s*{ABSENT_VOLUME.format('([1-9][0-9]?)')}\s*$", text))))
 
 
 def is_bad_size(size: int) -> bool:

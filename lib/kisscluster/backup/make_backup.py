@@ -19,7 +19,7 @@ from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
-from kisscluster.base.definition_text import skip_mistake
+from kisscluster.base.definition_text import ABSENT, skip_mistake
 from kisscluster.base.definition_yaml import only_values, read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
@@ -39,13 +39,14 @@ def definition(
     when = clock.format_time(clock.wall(), "%Y-%m-%d %H:%M:%S %z")
     skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
     if skipped != vm.backup_skip:
-        why = skip_mistake(vm.backup_skip, len(every))
+        why = skip_mistake(vm.backup_skip, [disk.number for disk in every])
         backup.call.warn(f"{vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
-    # `import` fills the disks in their order, so it ends at a gap
-    files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
+    places = [{disk.number: disk for disk in every}.get(number) for number in range(every[-1].number + 1)]
+    # `import` fills the disks in their order, so it ends at a skipped one
+    files = {"import": [image(disk, target) if disk else ABSENT for disk in places[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
     pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
-    sizes = [disk.size for disk in every]
+    sizes = [disk.size if disk else 0 for disk in places]
     remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
     if not frozen and not isinstance(backup, StoppedCopy):  # not in the label: restic gets that before the freeze
         remarks.append(saved_definition.NOT_FROZEN)

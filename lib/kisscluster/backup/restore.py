@@ -24,6 +24,7 @@ from kisscluster.base.state_names import Flags, Lock
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.act.starting import start_guest
+from kisscluster.cluster.decide.drbd_config import absent_volumes
 from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
@@ -92,6 +93,7 @@ class Restore:
         lines = [f"{vm.name} will be as it was at {self.saved.when}. What was written since then will be lost."]
         lines.append(f"  from {self.backup}")
         lines += [f"  {line}" for line in describe(images, there)]
+        lines += [f"  disk {number}: not restored, because it was removed" for number in removed_since(vm.name, images)]
         since = self.call.runner.query("systemctl", "show", "-P", "InactiveEnterTimestamp", unit("vm", vm.name)).stdout
         if facts.me.running:
             lines.append(f"It runs on {config.me.name} now, and will be shut down.")
@@ -144,16 +146,24 @@ class Restore:
         adopt(self.call, self.local, good_vm(self.local, self.name), str(self.backup), self.saved, was_nightly)
 
     def write(self, vm: Vm, found: Found) -> None:
-        check_fit(vm, found.sizes, kernel.sizes(vm.name))
+        check_fit(vm, found.sizes)
         self.backup.head()  # check that the backup still exists before the guest is stopped
-        total = sum(size for volume, size in found.sizes.items() if volume not in EXTRA_VOLUMES)
+        unwritten = {*EXTRA_VOLUMES, *removed_since(vm.name, found.sizes)}
+        total = sum(size for volume, size in found.sizes.items() if volume not in unwritten)
         with rewriting(self.call, self.local, vm, self.again) as devices:
             if not self.call.dry:
                 self.backup.write(found, devices, lambda done: self.draw("writing", total, done))
 
 
-def check_fit(vm: Vm, images: dict[int, int], there: dict[int, int]) -> None:
-    if problems := misfits(images, there):
+def removed_since(name: str, images: dict[int, int]) -> list[int]:
+    """The disks that a backup has, and that were removed from its guest."""
+    return [number for number in absent_volumes(kernel.resource_file(name)) if number in images]
+
+
+def check_fit(vm: Vm, images: dict[int, int]) -> None:
+    removed = removed_since(vm.name, images)
+    wanted = {number: size for number, size in images.items() if number not in removed}
+    if problems := misfits(wanted, kernel.sizes(vm.name)):
         raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
 
 
@@ -228,7 +238,7 @@ def restore(job: Restore) -> None:
         vm = good_vm(local, name)
         check_owner(local, job.chosen, job.saved, vm, call.options.name, job.interrupted)
         check_allowed(local, vm)
-        check_fit(vm, job.saved.planned, kernel.sizes(name))
+        check_fit(vm, job.saved.planned)
         warn_without_generation(call, vm)
         if (facts := facts_of(local, vm)[1]).me.snapshot or facts.peer.snapshot:
             call.warn(f"{name}: the restore ends its snapshot")
@@ -256,7 +266,10 @@ def restore(job: Restore) -> None:
         call.warn(
             f"{name} lacks its {' and '.join(keys)}: if the value in {job.file} is yours, set it and run kc-configure"
         )
-    for number in job.saved.skipped:
+    removed = absent_volumes(kernel.resource_file(name))
+    for number in removed_since(name, job.saved.planned):
+        call.warn(f"{name}: disk {number} is not restored, because it was removed: a clone by --as NAME would have it")
+    for number in [number for number in job.saved.skipped if number not in removed]:
         state = "it keeps its data" if keeps_disks else "format it in the guest"
         call.warn(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
 

@@ -438,6 +438,7 @@ ALARMS = {
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
     "unfinished:interrupted": Row(CRITICAL, "not running: a restore or rollback was interrupted", "{command}",
         "run it again", topic=Topic(of_guests=True)),
+    "unfinished:removal": Row(CRITICAL, "not running: the removal of a disk is not finished", "kc-configure"),
     "unfinished:pair": Row(CRITICAL, "kc-restore --all is not finished; missing guests: {guests}", "kc-restore --all",
         "do without them, and end this warning with `rm {files}`; or run it again, and follow what it prints",
         stops_upgrade=False),

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 DEFAULTS, NUMBERS = "defaults.yml", "numbers.yml"  # beside the folder vm/
 MIB, GIB = 1 << 20, 1 << 30
@@ -11,6 +11,7 @@ PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
 KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
 POOL = "vg0"  # unless a definition names another
 SIZES = "a list of sizes such as [20G] or [512M, 2T]"
+ABSENT = "absent"  # in `disks` and `import`: the place of a disk that was removed
 SIZE = r"(?i)0*([0-9]{1,9})(?:\.([0-9]{1,2}))? ?([MGT])(?:i?B)?"  # no third decimal: 1.500G may mean 1500G
 MIB_PER_UNIT = {"M": 1, "G": 1 << 10, "T": 1 << 20}
 
@@ -23,6 +24,20 @@ def size_of(text: object) -> int:
     whole, decimals, unit = found.groups("")
     hundredths = int(whole + decimals.ljust(2, "0"))
     return hundredths * MIB_PER_UNIT[unit.upper()] // 100 * MIB
+
+
+def is_absent(entry: object) -> bool:
+    return isinstance(entry, str) and entry.lower() == ABSENT
+
+
+def are_disks(entries: Iterable[object]) -> bool:
+    """Sizes, and after the first also `absent`."""
+    return all(size_of(entry) or (number > 0 and is_absent(entry)) for number, entry in enumerate(entries))
+
+
+def disks_text(sizes: Iterable[int]) -> list[str]:
+    """The value of `disks`. An absent disk has the size 0."""
+    return [size_text(size) if size else ABSENT for size in sizes]
 
 
 def size_text(size: int | None) -> str:
@@ -50,11 +65,12 @@ def yaml_value(value: object) -> str:
     return json.dumps(text, ensure_ascii=not text.isprintable())
 
 
-def skip_mistake(skipped: Collection[int], disks: int) -> str:
-    """Return what is wrong with the key backup_skip of a guest with that many disks, or ""."""
-    if unknown := [number for number in skipped if number >= disks]:
-        known = "0, its only disk" if disks == 1 else f"numbers from 0 to {disks - 1}"
-        return f"it has no disk {unknown[0]}: expected {known}"
-    if len(set(skipped)) == disks:
+def skip_mistake(skipped: Collection[int], disks: list[int]) -> str:
+    """Return what is wrong with the key backup_skip of a guest whose disks have these numbers, or ""."""
+    if unknown := [number for number in skipped if number not in disks]:
+        known = "0, its only disk" if len(disks) == 1 else f"numbers from 0 to {disks[-1]}"
+        removed = ", without the absent ones" if len(disks) <= disks[-1] else ""
+        return f"it has no disk {unknown[0]}: expected {known}{removed}"
+    if len(set(skipped)) == len(disks):
         return "that leaves out every disk: expected one to remain; to end its backups, set `backup` to no"
     return ""

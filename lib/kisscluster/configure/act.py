@@ -23,6 +23,7 @@ from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -38,6 +39,7 @@ PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
 JOURNAL_WINDOW = 600.0  # seconds; a guest may have failed before the round began
 REFUSED_BY_PEER = "State change failed: (-10)"
+IN_HANDSHAKE = "(-18)"  # "In transient state"
 MEANWHILE = "since this run has looked, and is left as it is: run kc-configure again"
 
 
@@ -76,6 +78,8 @@ class Actor:
             case steps.MoveMark():
                 os.rename(state.path(planned_file(step.old)), state.path(planned_file(step.new)))
                 sync(os.path.dirname(state.path(planned_file(step.new))))
+            case steps.HoldDown():
+                self._hold_down(step.guest)
             case steps.ClearFlag():
                 set_flag(call, self.local, FlagName(step.name), False)
             case steps.Demote():
@@ -106,8 +110,17 @@ class Actor:
                 return self._await_start(step)
         return step.words
 
+    def _hold_down(self, name: str) -> None:
+        """The flag would stop a guest that has started since the plan was made."""
+        with self.call.locked(Lock.GUEST.of(name)):
+            vm = state_files.vm_facts(self.local, name, "")
+            if vm.primary or vm.peer_primary or vm.unfinished not in ("", CONFIGURE):
+                raise Failure(Exit.UNSAFE, f"its disks have come into use {MEANWHILE}")
+            set_flag(self.call, self.local, Flags.UNFINISHED / name, True, f"{self.local.config.me.name} {CONFIGURE}")
+
     def _create(self, step: steps.CreateDisk) -> None:
-        is_zeroed = disks.create(self.call, step.path, step.size, step.begun, self.begun + zeroing.TIMEOUT)
+        deadline = self.begun + zeroing.TIMEOUT
+        is_zeroed = disks.create(self.call, step.path, step.size, step.begun, deadline, step.must_be_zeroed)
         if not is_zeroed and not step.resynced:
             self._announce_old_data(step, step.path)
         self.created.add(step.path)
@@ -177,12 +190,12 @@ class Actor:
             raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
 
     def _down(self, name: str) -> None:
-        """A faster peer is already back with a further volume, and then refuses to let this node disconnect.
+        """A faster peer is already back with other volumes, and the handshake of the odd one blocks a disconnect.
 
         Force would freeze a guest that has started on the peer meanwhile, so it is not used against a primary peer.
         """
         done = self.call.runner.do("drbdadm", "down", name)
-        if REFUSED_BY_PEER in done.message:
+        if REFUSED_BY_PEER in done.message or IN_HANDSHAKE in done.message:
             state = kernel.read().get(name)
             if state and state.peer_role != "Primary":
                 change(self.call, "drbdadm", "disconnect", "--force", name)

@@ -96,7 +96,7 @@ def _clear(call: Call, path: str, start: int, deadline: float) -> bool:
     return reached == last
 
 
-def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bool:
+def create(call: Call, path: str, size: int, begun: bool, deadline: float, must_be_zeroed: bool = False) -> bool:
     """Return whether the disk is zeroed; `deadline` limits the time for that.
 
     A logical volume gets its final tag last, so that the next run recognises an unfinished one.
@@ -112,6 +112,9 @@ def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bo
         options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
         change(call, "lvcreate", *options, group)
     is_zeroed = _clear(call, path, 0, deadline)
+    if must_be_zeroed and not is_zeroed:
+        zeroing.write_zeroes(call, path, _length(path))
+        is_zeroed = True
     change(call, "lvchange", f"--deltag={NEW_TAG}", f"--addtag={OWN_TAG}", f"{group}/{name}")
     return is_zeroed
 

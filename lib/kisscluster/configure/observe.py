@@ -14,6 +14,7 @@ from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
+from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, seed_disk
@@ -39,6 +40,7 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     states = kernel.read()
     node.resources = dict(_resources(call, node.name, states))
     node.marks, node.flags = _marks(local), _flags(local)
+    node.held = _held(local, node.flags)
     node.register = {name: local.state.read(Var.REGISTER / name) or "" for name in local.state.names(Var.REGISTER)}
     node.random = os.urandom(16).hex()
     node.unfinished = set(local.run.names(Run.CONFIGURE))
@@ -90,6 +92,12 @@ def _flags(local: LocalNode) -> set[str]:
         for name in {*local.state.names(Var.WORDS.folder(kind)), *local.run.names(Run.LOCAL.peer.folder(kind))}
         if state_files.read_flag(local, kind / name).yes
     }
+
+
+def _held(local: LocalNode, flags: set[str]) -> set[str]:
+    names = (flag.removeprefix(Flags.UNFINISHED.prefix) for flag in flags if flag.startswith(Flags.UNFINISHED.prefix))
+    texts = {name: state_files.read_flag(local, Flags.UNFINISHED / name).text for name in names}
+    return {name for name, text in texts.items() if text.partition(" ")[2] == CONFIGURE}
 
 
 def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:

@@ -4,6 +4,7 @@ import os
 from contextlib import suppress
 
 from kisscluster.base import clock
+from kisscluster.base.atomic_write import sync
 from kisscluster.base.cli import Call
 from kisscluster.base.state import system_path
 
@@ -33,3 +34,12 @@ def zero_if_cheap(call: Call, path: str, start: int, end: int, deadline: float) 
             break
         start += length
     return start
+
+
+def write_zeroes(call: Call, path: str, size: int) -> None:
+    """On any device, at its speed of writing."""
+    device = system_path(path)
+    for start in range(0, size, PIECE):
+        piece = (f"--offset={start}", f"--length={min(PIECE, size - start)}")
+        call.runner.do("fallocate", "--zero-range", *piece, device, timeout=TIMEOUT).checked(f"zeroing {path}")
+    sync(device)

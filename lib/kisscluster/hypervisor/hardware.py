@@ -7,6 +7,7 @@ slots. The default version is 1.
 import json
 import os
 import shlex
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from kisscluster.base.config import BIOS, SECURE, Vm
@@ -54,13 +55,13 @@ EXTRA_VOLUMES = {
 
 
 class Volumes(NamedTuple):
-    """The devices of a guest's DRBD resource, by purpose. "" means an empty dummy.
+    """The devices of a guest's DRBD resource, by purpose. "" means an empty dummy, and None a removed disk.
 
     `snap_to`: the socket that receives old data for a snapshot (backup/snapshot/old_blocks.py). `untrimmed`: the disks
     whose TRIM requests QEMU drops. The guest sees the same devices either way.
     """
 
-    disks: list[str]
+    disks: Sequence[str | None]
     variables: str = ""
     tpm: str = ""
     snap_to: str = ""
@@ -77,7 +78,7 @@ def volume_name(number: int) -> str:
     return EXTRA_VOLUMES[number].title if number in EXTRA_VOLUMES else f"disk {number}"
 
 
-def classify_volumes(vm: Vm, devices: list[str]) -> Volumes:
+def classify_volumes(vm: Vm, devices: list[str], absent: Iterable[int] = ()) -> Volumes:
     """Sort the resource's devices by volume number. Raises Failure CONFIG if a volume is missing."""
     found = {int(os.path.basename(device)): device for device in devices}
     for number in extra_volumes(vm):
@@ -87,7 +88,7 @@ def classify_volumes(vm: Vm, devices: list[str]) -> Volumes:
     variables, tpm = (found[number] if number in extra_volumes(vm) else "" for number in EXTRA_VOLUMES)
     # With hardware 1 and no extra volumes, every number is a disk.
     first = FIRMWARE_VOLUME if vm.hardware > 1 or extra_volumes(vm) else END_OF_VOLUMES
-    return Volumes([device for number, device in sorted(found.items()) if number < first], variables, tpm)
+    return Volumes([found.get(number) for number in sorted({*found, *absent}) if number < first], variables, tpm)
 
 
 def queues(vm: Vm) -> int:
@@ -239,10 +240,13 @@ def _generation(vm: Vm) -> list[str]:
     return ["-device", f"vmgenid,guid={guid}"] if vm.has_generation else []
 
 
-def _disks(vm: Vm, devices: list[str], snap_to: str, untrimmed: tuple[str, ...]) -> list[str]:
+def _disks(vm: Vm, devices: Sequence[str | None], snap_to: str, untrimmed: tuple[str, ...]) -> list[str]:
     """Bypass the host's page cache, so that only DRBD holds the guest's data."""
     out = ["-device", "virtio-scsi-pci,id=scsi"] if vm.disk == "scsi" and vm.hardware == 1 else []
     for index, device in enumerate(devices):
+        if device is None:
+            out += _empty_place(vm, index, len(devices))
+            continue
         discard = "ignore" if device in untrimmed else "unmap"
         real = (
             f"driver=raw,node-name=disk{index},cache.direct=on,cache.no-flush=off,discard={discard},"
@@ -256,7 +260,7 @@ def _disks(vm: Vm, devices: list[str], snap_to: str, untrimmed: tuple[str, ...])
             "-blockdev",
             real if device else f"driver=null-co,node-name=disk{index},read-zeroes=on",
             *(_snapshot_nodes(index, snap_to) if snap_to else []),
-            *_controller(vm, index, f"{'kc-kept' if snap_to else 'disk'}{index}"),
+            *_controller(vm, index, f"{'kc-kept' if snap_to else 'disk'}{index}", None in devices),
         ]
     return out
 
@@ -270,26 +274,48 @@ def _snapshot_nodes(index: int, snap_to: str) -> list[str]:
     return out
 
 
-def _controller(vm: Vm, index: int, node: str) -> list[str]:
+def _controller(vm: Vm, index: int, node: str, has_gaps: bool) -> list[str]:
     """From hardware 2 on each disk has its own I/O thread, so that a busy disk does not delay the others."""
     disk = f"drive={node},bootindex={index + 1}"
     if vm.hardware > 10:  # for /dev/disk/by-id, because Linux assigns sda and sdb in any order
         disk += f",serial=disk{index}"
+    function, slot = divmod(index, len(DISKS))
     if vm.disk == "ide":
         return ["-device", f"ide-hd,bus=ide.{index},{disk}"]
     if vm.disk == "pvscsi":  # it cannot use an I/O thread
         number, target = divmod(index, PVSCSI_TARGETS)
-        adapter = ["-device", f"pvscsi,id=scsi{number}{_at(vm, DISKS[number])}"] if target == 0 else []
-        return [*adapter, "-device", f"scsi-hd,bus=scsi{number}.0,scsi-id={target},{disk}"]
+        return [*_adapter(vm, index), "-device", f"scsi-hd,bus=scsi{number}.0,scsi-id={target},{disk}"]
+    if vm.disk == "scsi" and has_gaps:  # QEMU would take the first free number
+        disk += f",scsi-id={index if vm.hardware == 1 else function}"
     if vm.hardware == 1:
         return ["-device", f"{'scsi-hd,bus=scsi.0' if vm.disk == 'scsi' else 'virtio-blk-pci'},{disk}"]
-    function, slot = divmod(index, len(DISKS))
-    place = f"iothread=thread{index}{_at(vm, DISKS[slot])}"
-    thread = ["-object", f"iothread,id=thread{index}"]
     if vm.disk == "virtio":
-        return [*thread, "-device", f"virtio-blk-pci,{place}.{function},multifunction=on,{disk}"]
-    controller = [*thread, "-device", f"virtio-scsi-pci,id=scsi{slot},{place}"] if function == 0 else []
-    return [*controller, "-device", f"scsi-hd,bus=scsi{slot}.0,{disk}"]
+        place = f"iothread=thread{index}{_at(vm, DISKS[slot])}.{function},multifunction=on"
+        return ["-object", f"iothread,id=thread{index}", "-device", f"virtio-blk-pci,{place},{disk}"]
+    return [*_adapter(vm, index), "-device", f"scsi-hd,bus=scsi{slot}.0,{disk}"]
+
+
+def _adapter(vm: Vm, index: int) -> list[str]:
+    """The SCSI controller that begins with this disk, if any."""
+    if vm.disk == "pvscsi" and index % PVSCSI_TARGETS == 0:
+        number = index // PVSCSI_TARGETS
+        return ["-device", f"pvscsi,id=scsi{number}{_at(vm, DISKS[number])}"]
+    if vm.disk == "scsi" and vm.hardware > 1 and index < len(DISKS):
+        device = f"virtio-scsi-pci,id=scsi{index},iothread=thread{index}{_at(vm, DISKS[index])}"
+        return ["-object", f"iothread,id=thread{index}", "-device", device]
+    return []
+
+
+def _empty_place(vm: Vm, index: int, places: int) -> list[str]:
+    """An empty controller keeps other devices in their places.
+
+    With hardware 1, each takes the next free slot. Later, a slot's further functions need its first one.
+    """
+    if vm.disk == "virtio" and vm.hardware == 1:
+        return ["-device", "virtio-scsi-pci"]
+    if vm.disk == "virtio" and index < len(DISKS) < places - index:
+        return ["-device", f"virtio-scsi-pci{_at(vm, DISKS[index])}.0,multifunction=on"]
+    return _adapter(vm, index)
 
 
 def _drives(vm: Vm, disks: int) -> list[str]:

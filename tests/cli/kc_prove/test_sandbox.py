@@ -73,6 +73,14 @@ def test_boot_test_gives_the_guest_an_empty_disk_for_one_that_the_backup_skipped
 
 
 @pytest.mark.needs("namespaces")
+def test_boot_test_leaves_the_place_of_a_removed_disk_empty(backup: Backup) -> None:
+    (backup.folder / "mail.yml").write_text(DEFINITION.replace("disks: [3M]", "disks: [3M, absent, 3M]"))
+    (backup.folder / "disk2.qcow2").write_bytes((backup.folder / "disk0.qcow2").read_bytes())
+    command = backup.prove("-n")[1]
+    assert "disk2" in command and "disk1" not in command and backup.prove()[0] == 0
+
+
+@pytest.mark.needs("namespaces")
 def test_other_users_cannot_enter_the_folders_of_a_boot_test(backup: Backup) -> None:
     base = backup.node.base
     (base / "bin/chrt").write_text(f"#!/bin/sh\nstat -c %a {backup.node.run}/box {base}/scratch/* > {base}/modes\n")

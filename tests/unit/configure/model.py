@@ -192,6 +192,8 @@ class Node:
             assert name not in self.guests
             if self.has_fewer_volumes(name) and name not in self.cut_off:
                 return Completed(11, "", f"{name}: State change failed: (-10) State change was refused by peer node")
+            if self.peer.has_fewer_volumes(name) and name not in self.cut_off:
+                return Completed(11, "", f"{name}: State change failed: (-18) In transient state")
             self.primary.discard(name)
             self.detach(name)
         elif verb == "new-current-uuid":
@@ -266,6 +268,10 @@ class Node:
             return self.monitor(*words)
         if program == "kc-adjust":
             self.ids |= {path: WRITTEN for _, path in self.up[words[-1]].values()}
+        if words[:1] == ["--zero-range"]:
+            start, length = (int(word.partition("=")[2]) for word in words[1:3])
+            with open(words[-1], "r+b") as disk:
+                os.pwrite(disk.fileno(), bytes(length), start)
         if program == "sh":
             done = REAL_RUN(argv, 60)
             for name in self.primary:

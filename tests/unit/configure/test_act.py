@@ -78,6 +78,14 @@ def replace_a_disk(pair: Pair) -> Images:
     return {"old": {"/dev/vg0/old": data}}
 
 
+def remove_a_disk(pair: Pair) -> Images:
+    images = [pair.image(name) for name in ("first", "second", "third")]
+    pair.define("old", disks=["1M"] * 3, **{"import": images})
+    pair.apply()
+    pair.define("old", disks=["1M", "absent", "1M"], **{"import": images})
+    return {"old": dict(zip(("/dev/vg0/old", "/dev/vg0/old.1", "/dev/vg0/old.2"), images, strict=True))}
+
+
 def result(pair: Pair) -> object:
     """All that a run leaves. Files that begin with a dot are what a killed write leaves."""
 
@@ -102,6 +110,8 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
             if what == f"rename {node.etc}/vm/{vm}.conf":
                 assert all(pair.holds(path, image) for path, image in disks.items()), f"{vm} would start too early"
                 assert not any(FRESH in one.ids.values() or any(one.state.glob("import.*")) for one in pair.nodes)
+        if pair.node1.up.get("old", {}).keys() ^ pair.node2.up.get("old", {}).keys() and "/dev/vg0/old.2" in node.tags:
+            assert all((one.state / "words/unfinished/old").read_text().startswith("yes") for one in pair.nodes)
         if node.name == victim:
             changes.append(what)
             if len(changes) == number or (len(changes) > number > 0 and isinstance(error, Died)):
@@ -117,7 +127,8 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
     pytest.param(OSError(errno.EROFS, "Read-only file system"), id="fails", marks=pytest.mark.hours),
 ])
 @pytest.mark.parametrize("victim", ["node1", pytest.param("node2", marks=pytest.mark.hours)])
-@pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
+@pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk,
+                                  remove_a_disk])
 def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
     tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
 ) -> None:

@@ -49,6 +49,30 @@ def test_qemu_starts_a_guest_with_forty_disks_and_the_maximum_of_network_cards(k
     assert few.items() <= many.items()
 
 
+def places(vm: Vm, disks: list[str | None], folder: Path) -> set[tuple[str, ...]]:
+    """Where QEMU has put each disk and each other device: the addresses on the way there, and the serial number."""
+    command = ["qemu-system-x86_64", *arguments(vm, str(folder), [], Volumes(disks)), "-S", "-monitor", "stdio"]
+    tree = subprocess.run(command, input="info qtree\nquit\n", capture_output=True, text=True, check=True).stdout
+    found, way = set(), dict[int, str]()
+    for indent, kind, text in re.findall(r"^( +)dev: ([\w-]+)(.*?)(?=^ +(?:dev|bus):|\Z)", tree, re.M | re.S):
+        address = " ".join(re.findall(r"^ +((?:addr|scsi-id|lun|serial|drive) = .*)", text, re.M))
+        way = {depth: step for depth, step in way.items() if depth < len(indent)} | {len(indent): f"{kind} {address}"}
+        found.add(tuple(way.values()))
+    return found
+
+
+@needs_qemu
+@pytest.mark.parametrize("version", [1, 11])
+@pytest.mark.parametrize("kind", ["scsi", "virtio", "pvscsi"])
+def test_removed_disks_move_no_other_device(kind: str, version: int, tmp_path: Path) -> None:
+    """With sixteen disks, some share a slot or a controller with a removed one."""
+    vm = VM._replace(mac=(), bridge=(), disk=kind, hardware=version, watchdog="yes")
+    before = places(vm, [""] * 16, tmp_path)
+    after = places(vm, [None if number in (1, 14) else "" for number in range(16)], tmp_path)
+    removed = {way for way in before if re.search('drive = "disk(1|14)"', way[-1])}
+    assert len(removed) == 2 and removed <= before - after <= removed | {way[:-1] for way in removed}
+
+
 @pytest.mark.parametrize("nic", ["vmxnet3", "virtio"])
 def test_network_card_with_a_slot_number_sits_behind_a_pcie_root_port(nic: str) -> None:
     vm = VM._replace(nic=nic, bridge=("br0", "br1"), mac=(*VM.mac, "02:00:00:00:00:02"), slot=(192, 160))

@@ -15,7 +15,7 @@ import shutil
 import socket
 import struct
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.store import nbd
@@ -87,8 +87,9 @@ class Disk:
 class BlockServer:
     """The NBD server. `written` returns each disk's write counter, or raises Failure if that is unreliable."""
 
-    def __init__(self, path: str, disks: list[Disk], written: Callable[[], list[int]]) -> None:
-        self.disks, self.written = disks, written
+    def __init__(self, path: str, places: Sequence[Disk | None], written: Callable[[], list[int]]) -> None:
+        self.exports = {str(place): disk for place, disk in enumerate(places) if disk}
+        self.disks, self.places, self.written = list(self.exports.values()), len(places), written
         self.error = ""  # why the snapshot is void
         self.listener = nbd.listener(path)
         self.clients: set[socket.socket] = set()
@@ -148,7 +149,7 @@ class BlockServer:
 
     def _serve(self, client: socket.socket) -> None:
         try:
-            name = nbd.handshake(client, lambda name: self.disks[int(name)].size)
+            name = nbd.handshake(client, lambda name: self.exports[name].size)
             while request := nbd.read_request(client):
                 if request.length > MAX_REQUEST:
                     raise ValueError(f"{request.length} bytes in one request")
@@ -156,11 +157,11 @@ class BlockServer:
                 if request.kind in (nbd.WRITE, nbd.ZEROES):
                     size = request.length
                     data = nbd.receive(client, size) if request.kind == nbd.WRITE else bytearray(size)
-                    error = self._store(client, self.disks[int(name)], request.offset, data)
+                    error = self._store(client, self.exports[name], request.offset, data)
                 nbd.answer(client, request, error)
         except ConnectionError:
             pass  # a closed connection is handled by _check()
-        except (OSError, ValueError, IndexError, MemoryError) as error:
+        except (OSError, ValueError, KeyError, MemoryError) as error:
             self.fail(f"a block could not be saved: {error!r}")  # at once: QEMU keeps writing, and may exit any moment
         finally:
             self.closed_at = self.closed_at or clock.monotonic()
@@ -190,8 +191,8 @@ class BlockServer:
         self.settle()
         if self.expecting or self.final_counts is None:
             self.fail("a QEMU did not start with it" if self.expecting else "its previous QEMU has not exited")
-        if disks != len(self.disks):
-            self.fail(f"it had {len(self.disks)} disks, and now {disks}")
+        if disks != self.places:
+            self.fail(f"it had {self.places} disks, and now {disks}")
         self.check_sizes()
         if self.error:
             raise Failure(Exit.NO, self.error)

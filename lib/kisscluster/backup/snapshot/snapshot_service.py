@@ -15,6 +15,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state_names import Lock, Run, Var
+from kisscluster.cluster.decide.drbd_config import absent_volumes
 from kisscluster.cluster.for_tools import snapshot_control
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_control import control_socket, data_socket
@@ -39,13 +40,15 @@ class Service:
         if state is None or state.phase != BEGUN:
             raise Failure(Exit.NO, f"this service is started only by: kc-snapshot {vm.name}")
         self.state, self.extra_volumes = state, dict[int, bytes]()
-        devices = hardware.classify_volumes(vm, kernel.volumes(vm.name)).disks
-        self.disks = [Disk(device, state.text) for device in devices]
+        absent = absent_volumes(kernel.resource_file(vm.name))
+        devices = hardware.classify_volumes(vm, kernel.volumes(vm.name), absent).disks
+        places = [Disk(device, state.text) if device else None for device in devices]
+        self.disks = list(filter(None, places))
         for path in (data_socket(call, vm.name), control_socket(call, vm.name)):  # left by a killed service
             os.makedirs(os.path.dirname(path), exist_ok=True)
             with suppress(FileNotFoundError):
                 os.unlink(path)
-        self.server = BlockServer(data_socket(call, vm.name), self.disks, lambda: facts.written(vm.name, len(devices)))
+        self.server = BlockServer(data_socket(call, vm.name), places, lambda: facts.written(vm.name, len(self.disks)))
         self.control = nbd.listener(control_socket(call, vm.name), umask=0o077)
 
     def set_state(self, state: SnapshotState) -> None:

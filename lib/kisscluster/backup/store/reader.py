@@ -87,9 +87,9 @@ class Source(ABC):
         return found
 
     def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
-        """Write each image to its device, and zero the rest of a disk."""
+        """Write each image to its device, and zero the rest of a disk. The image of a removed disk has none."""
         before = 0
-        for volume, image in self.images.items():
+        for volume, image in [item for item in self.images.items() if item[0] in devices]:
             with open(devices[volume], "r+b", buffering=0) as device:
                 if volume in SMALL.values():
                     image.file.seek(0)
@@ -315,12 +315,12 @@ class Archive(Source):
     def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
         """Raw images are not unpacked; they are read from the archive a second time."""
         super().write(found, devices, progress)
-        left = found.sizes.keys() - self.images.keys()
+        left = (found.sizes.keys() & devices.keys()) - self.images.keys()
 
         def visit(name: str, size: int, stream: IO[bytes]) -> bool:
             volume, kind = volume_of(name)
             if volume in left and (kind, size) == (RAW, found.sizes[volume]):
-                before = sum(found.sizes[one] for one in found.sizes.keys() - left)
+                before = sum(found.sizes[one] for one in found.sizes.keys() - left if one in devices)
                 with open(devices[volume], "r+b", buffering=0) as device, self._summed(name, stream) as data:
                     copy_to_disk(data, size, device.fileno(), _with_offset(before, progress))
                 left.remove(volume)

@@ -15,7 +15,7 @@ from kisscluster.base.config import VM, Vm, derived_mac
 from kisscluster.base.config_keys import specification
 from kisscluster.base.config_parser import parse
 from kisscluster.base.config_text import mistake
-from kisscluster.base.definition_text import SIZES, size_of, size_text, yaml_value
+from kisscluster.base.definition_text import ABSENT, SIZES, are_disks, disks_text, size_of, yaml_value
 from kisscluster.base.definition_yaml import parse_untrusted
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, identity
@@ -36,7 +36,7 @@ class Saved(NamedTuple):
     vm: str
     when: str
     raw: dict[str, str | list[str]]
-    sizes: tuple[int, ...]  # of its disks, in bytes
+    sizes: tuple[int, ...]  # of its disks, in bytes; 0 for an absent one
     label: Label | None = None
     unfrozen: bool = False
 
@@ -44,13 +44,17 @@ class Saved(NamedTuple):
     def skipped(self) -> list[int]:
         """The disks that were left out of the backup."""
         numbers = _list(self.raw.get("backup_skip", []))
-        return [number for number in range(len(self.sizes)) if str(number) in numbers]
+        return [number for number in self.disks if str(number) in numbers]
+
+    @property
+    def disks(self) -> list[int]:
+        return [number for number, size in enumerate(self.sizes) if size]
 
     @property
     def planned(self) -> dict[int, int]:
         """The minimum size of each image, by volume number."""
         # a DRBD disk is a few KiB smaller than its definition
-        disks = {number: size - MIB + 1 for number, size in enumerate(self.sizes) if number not in self.skipped}
+        disks = {number: self.sizes[number] - MIB + 1 for number in self.disks if number not in self.skipped}
         return disks | {volume: 1 for key, volume in IMAGES.items() if key in self.raw}
 
     @property
@@ -115,7 +119,7 @@ def for_backup(
             values[key] = list(value) if isinstance(value, tuple) else _number(value)
     if vm.mac == tuple(derived_mac(vm.identity or vm.name, index) for index in range(len(vm.mac))):
         del values["mac"]
-    values["disks"] = [size_text(size) for size in sizes]
+    values["disks"] = disks_text(sizes)
     lines = [f"# {vm.name}, as it was at {when}. To have it back: kc-restore(8)", *remarks]
     lines += [f"{key}: {yaml_value(value)}" for key, value in values.items()]
     if pool:  # the only key that the guest configuration lacks
@@ -123,7 +127,7 @@ def for_backup(
     if not place:
         lines.append("# these names are relative to the folder of the unpacked archive")
     for key, names in files.items():
-        if paths := [f"{place}/{name}" if place else name for name in names]:
+        if paths := [f"{place}/{name}" if place and name != ABSENT else name for name in names]:
             lines.append(f"{key}: {yaml_value(paths if key == 'import' else paths[0])}")
     return "".join(f"{line}\n" for line in lines)
 
@@ -131,7 +135,7 @@ def for_backup(
 def read(file: str, vm: str, text: str) -> Saved:
     """Parse a guest's definition, which must have disks. reader.py has limited the size of the text."""
     saved = read_keys(file, vm, text)
-    if not len(saved.skipped) < len(saved.sizes) <= FIRMWARE_VOLUME:
+    if saved.skipped == saved.disks or len(saved.sizes) > FIRMWARE_VOLUME:
         raise Failure(Exit.CONFIG, mistake(file, "", "disks", saved.raw.get("disks"), SIZES))
     return saved
 
@@ -143,7 +147,7 @@ def read_keys(file: str, vm: str, text: str) -> Saved:
         raise Failure(Exit.CONFIG, f"{file}: {error}") from None
     when = re.search(r"^# .*, as it was at ([-0-9]+ [:0-9]+ [+-]\d{4})", text, re.M)
     sizes = tuple(map(size_of, _list(raw.get("disks", []))))
-    if not all(sizes):
+    if not are_disks(_list(raw.get("disks", []))):
         raise Failure(Exit.CONFIG, mistake(file, "", "disks", raw["disks"], SIZES))
     moment = when[1] if when else "the moment of its backup"
     return Saved(file, vm, moment, raw, sizes, Label.find(text), NOT_FROZEN in text)
@@ -194,7 +198,7 @@ def defaults(saved: Saved, origin: str, nodes: Sequence[str]) -> str:
 
 
 def _render(saved: Saved, origin: str, values: dict[str, Any]) -> str:
-    disks = {"disks": [size_text(size) for size in saved.sizes]} if saved.sizes else {}
+    disks = {"disks": disks_text(saved.sizes)} if saved.sizes else {}
     lines = [f"# Made by kc-restore of {_comment(origin)}"]
     lines += [f"{key}: {yaml_value(_number(value))}" for key, value in (values | disks).items()]
     if saved.refused:

@@ -253,7 +253,7 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
     check_can_continue()
     if call.dry:
         sandbox = Sandbox(call, vm, {}, scratch, definition.sizes)
-        disks = [f"disk{number}" for number in range(len(definition.sizes))]
+        disks = [f"disk{number}" if size else None for number, size in enumerate(definition.sizes)]
         call.runner.announce(shlex.join([*sandbox.scope()[: -len(SHELL)], "sh", "-c", sandbox.script(Volumes(disks))]))
         return Exit.OK
     of = name_of(backup)

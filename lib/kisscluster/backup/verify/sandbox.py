@@ -51,7 +51,7 @@ def _admit_only(user: str, folder: str) -> None:
 class Sandbox:
     """A context manager. `scratch`: the folder for what the guest writes.
 
-    `sizes`: of all disks. One without an image is empty, so that the others keep their places.
+    `sizes`: of all disks. One without an image is empty, so that the others keep their places. An absent one has 0.
     """
 
     def __init__(self, call: Call, vm: Vm, images: dict[int, Image], scratch: str, sizes: Sequence[int]) -> None:
@@ -128,7 +128,9 @@ class Sandbox:
         until_open(server, ["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", disk, out], image.name)
         return out
 
-    def _empty(self, number: int) -> str:
+    def _empty(self, number: int) -> str | None:
+        if not self.sizes[number]:
+            return None
         out = f"{self.folder}/disk{number}{OVERLAY}"
         done = run(["qemu-img", "create", "-qf", "qcow2", out, str(self.sizes[number])], OPEN_TIMEOUT)
         if done.status:

@@ -11,7 +11,7 @@ from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.arguments import PeerCanDoIt
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.promote import NO_GOOD_COPY, Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_first_choice, is_overwritten
@@ -34,6 +34,8 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
     if is_overwritten(node, facts) or facts.untouched:
         raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are being overwritten: it starts after that")
     if not getattr(call.options, "unfinished", False):
+        if facts.unfinished == CONFIGURE:
+            raise Failure(Exit.UNSAFE, f"{facts.name}: the removal of a disk is not finished: type {CONFIGURE}")
         line = facts.unfinished
         if facts.begun_there:
             line += f" (on {local.config.peer.name})"

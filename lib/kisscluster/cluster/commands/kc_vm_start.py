@@ -11,7 +11,6 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
-from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.act import confine
 from kisscluster.cluster.act.starting import (
@@ -27,7 +26,7 @@ from kisscluster.cluster.arguments import (
     unit_option,
     vm_argument,
 )
-from kisscluster.cluster.decide.drbd_config import may_trim, options
+from kisscluster.cluster.decide.drbd_config import absent_volumes, may_trim, options
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK, Drbd
 from kisscluster.cluster.decide.promote import NO_GOOD_COPY
 from kisscluster.cluster.decide.quorum import decide
@@ -65,17 +64,14 @@ def config_on_peer(local: LocalNode, vm: Vm) -> Vm:
     return found
 
 
-def untrimmed(local: LocalNode, vm: Vm, disks: list[str]) -> tuple[str, ...]:
-    """The disks that must get no TRIM. The file is read directly: a failover should not wait for drbdadm."""
-    found = options(kernel.text_of(system_path(f"/etc/drbd.d/{vm.name}.res")))
-    return tuple(disk for disk in disks if not may_trim(found, vm.name, local.config.me.name, os.path.basename(disk)))
-
-
 def volumes_of(local: LocalNode, vm: Vm, devices: list[str]) -> hardware.Volumes:
     """Without `devices`, return those that the guest needs, so that a dry run can print its command."""
     expected = [f"{kernel.by_res()}/{vm.name}/{number}" for number in (0, *hardware.extra_volumes(vm))]
-    volumes = hardware.classify_volumes(vm, devices or expected)
-    return volumes._replace(untrimmed=untrimmed(local, vm, volumes.disks))
+    resource = kernel.resource_file(vm.name)
+    volumes, found = hardware.classify_volumes(vm, devices or expected, absent_volumes(resource)), options(resource)
+    disks, node = filter(None, volumes.disks), local.config.me.name
+    untrimmed = (disk for disk in disks if not may_trim(found, vm.name, node, os.path.basename(disk)))
+    return volumes._replace(untrimmed=tuple(untrimmed))
 
 
 def note_old_keys(call: Call, vm: Vm, variables: str) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import is_overwritten
 from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK, VOID, SnapshotState
 
@@ -14,6 +14,8 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return node.stale or "its DRBD disk is not up on this node"
     if vm.split_brain:
         return f"both copies of its disks were written to: first kc-resolve {vm.name}"
+    if vm.unfinished == CONFIGURE:
+        return f"the removal of one of its disks is not finished: first type {CONFIGURE}"
     if vm.moving:
         return "it is migrating: try again afterwards"
     if is_overwritten(node, vm):

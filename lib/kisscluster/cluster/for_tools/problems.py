@@ -3,7 +3,7 @@
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
-from kisscluster.cluster.decide.facts import NEW, START, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, NEW, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import describe_gap, may_promote
@@ -143,6 +143,8 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
 
 
 def _unfinished(node: NodeFacts, vm: VmFacts) -> list[Problem]:
+    if vm.unfinished == CONFIGURE:
+        return [problem("unfinished:removal", vm.name)]
     if is_overwritten(node, vm) or vm.untouched:
         return []
     if vm.rewriting is None and not vm.begun_there:

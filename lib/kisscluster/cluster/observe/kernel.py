@@ -193,6 +193,11 @@ def volumes(name: str) -> list[str]:
     return [f"{by_res()}/{name}/{volume}" for volume in sorted(found, key=int)]
 
 
+def resource_file(name: str) -> str:
+    """Its text. A failover should not wait for drbdadm."""
+    return text_of(system_path(f"/etc/drbd.d/{name}.res"))
+
+
 def is_created(name: str) -> bool:
     """The resource has its devices, with or without disks."""
     return bool(volumes(name))

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
 from kisscluster.base.config_parser import no_such_key
-from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of, skip_mistake
+from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, are_disks, is_absent, size_of, skip_mistake
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.configure.decide import cloud_init, conf_text, reserved
@@ -78,8 +78,12 @@ class Definition:
     @property
     def sizes(self) -> dict[int, int]:
         """Bytes by volume number."""
-        disks = dict(enumerate(map(size_of, self.values["disks"])))
+        disks = {number: size for number, size in enumerate(map(size_of, self.values["disks"])) if size}
         return disks | {number: EXTRA_SIZE for number in EXTRA_VOLUMES if self.wants(number)}
+
+    @property
+    def absent_disks(self) -> list[int]:
+        return [number for number, entry in enumerate(self.listed("disks")) if is_absent(entry)]
 
     def path(self, number: int) -> str:
         """Where a new volume belongs."""
@@ -100,6 +104,8 @@ class Definition:
         """A guest can write an image's header to its raw disk, so a known ending counts more than the content."""
         out = []
         for volume, image in enumerate(self.listed("import")):
+            if volume in self.absent_disks:
+                continue
             if cloud_init.is_entry(image):
                 out.append(Copy("import", volume, self.seed_settings.get("user_data", ""), "raw", is_seed=True))
             elif isinstance(image, dict):
@@ -175,18 +181,23 @@ class Definition:
         images = [entry for entry in self.listed("import") if not cloud_init.is_entry(entry)]
         sizes = self.values.get("disks", ["1G"])
         skipped = [int(number) for number in re.findall(r"[0-9]{1,9}", str(self.values.get("backup_skip")))]
-        if not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not all(map(size_of, sizes)):
+        unused = {number for number, entry in enumerate(self.listed("import")) if is_absent(entry)}
+        if 0 in self.absent_disks:
+            yield self.wrong("disks", "the first disk cannot be removed: expected its size")
+        elif not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not are_disks(sizes):
             yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
+        elif not unused.issubset(self.absent_disks):
+            yield self.wrong("import", "expected absent only in the place of an absent disk")
         elif len(images) > len(sizes):
             yield self.wrong("import", "expected no more images than disks")
         elif len(self.listed("import")) > len(sizes):
             yield self.wrong("disks", "expected a further disk of 1M for cloud_init")
-        elif why := skip_mistake(skipped, len(sizes)):
+        elif why := skip_mistake(skipped, [number for number, size in enumerate(sizes) if size_of(size)]):
             yield self.wrong("backup_skip", why)
         if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
             yield self.wrong("pool", "expected a volume group, or a directory for files")
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]
-        for key, entry in [*files, *(("import", image) for image in images)]:
+        for key, entry in [*files, *(("import", image) for image in images if not is_absent(image))]:
             file = entry.get("file", entry) if key == "import" and isinstance(entry, dict) else entry
             if found := re.match(r"(?:{')?(cloud.?init)(?:'|$)", str(file), re.I):
                 yield self.wrong(key, "expected `cloud_init: {}`, with any settings in the braces", found[1])

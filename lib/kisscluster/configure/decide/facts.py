@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
+from urllib.parse import quote
 
 from kisscluster.base.definition_text import MIB, POOL
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
@@ -12,6 +13,15 @@ OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the 
 def pool_of(path: str) -> str:
     """The volume group of a disk, or the folder of a file."""
     return path.rpartition("/")[0].removeprefix("/dev/").rstrip("/")
+
+
+def register_key(kind: str, path: str) -> str:
+    """The name of a file in Node.register that is about a disk."""
+    return f"{kind}.{quote(path, safe='')[-200:]}"
+
+
+def removal_key(path: str) -> str:
+    return register_key("removed", path)
 
 
 @dataclass
@@ -64,6 +74,10 @@ class Resource(Numbers):
     external: list[int] = field(default_factory=list)  # the volumes with external meta-data
     state: str = ""  # as Drbd.parse reads it; empty if the resource is down
     sizes: dict[str, int] = field(default_factory=dict)  # bytes of each volume that is up, by its number
+
+    def has(self, number: int) -> bool:
+        """In its file, or still in the kernel."""
+        return bool(self.volume(number)) or str(number) in self.sizes
 
 
 class Data(StrEnum):
@@ -119,6 +133,7 @@ class Node:
     sectors: dict[str, int] = field(default_factory=dict)  # bytes, by volume group or by the path of a device
     marks: set[str] = field(default_factory=set)  # the state files that exist
     flags: set[str] = field(default_factory=set)  # those that are set
+    held: set[str] = field(default_factory=set)  # the guests that an earlier run keeps down, to remove a disk
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD
     register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER

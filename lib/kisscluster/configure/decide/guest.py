@@ -12,12 +12,12 @@ from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Var
-from kisscluster.cluster.decide.drbd_config import is_bad_size
+from kisscluster.cluster.decide.drbd_config import absent_volumes, is_bad_size
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.cloud_init import Seed
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
-from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume
+from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume, removal_key
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
@@ -84,7 +84,26 @@ class Guest:
     def volumes(self) -> list[Volume]:
         """A volume that was created on one node alone would never become usable, so it waits for the peer."""
         found = self.resource(self.nodes[0])
-        return found.volumes if found and is_alone(self.nodes) else self.record.volumes
+        if found and is_alone(self.nodes):
+            return found.volumes
+        return [volume for volume in self.record.volumes if volume.number not in self.absent_disks]
+
+    @cached_property
+    def absent_disks(self) -> list[int]:
+        """Their numbers. At the end of the list, a disk that was removed may be left out."""
+        if self.definition.absent:
+            return []
+        left_out = (disk.number for disk in self.record.disks if disk.number not in self.definition.sizes)
+        return sorted({*self.definition.absent_disks, *left_out})
+
+    @cached_property
+    def dropped(self) -> list[int]:
+        """The absent disks that a node's resource still has."""
+        resources = list(filter(None, map(self.resource, self.nodes)))
+        return [number for number in self.absent_disks if any(found.has(number) for found in resources)]
+
+    def was_removed(self, volume: Volume) -> bool:
+        return any(removal_key(volume.path) in node.register for node in self.nodes)
 
     @cached_property
     def sizes(self) -> dict[int, int]:
@@ -156,7 +175,7 @@ class Guest:
         """A node that is alone creates nothing, and cannot know whether a new guest has all its data."""
         if not is_alone(self.nodes):
             return False
-        if not self.resource(self.nodes[0]):
+        if not self.resource(self.nodes[0]) or self.dropped:
             return True
         empty = any(self.is_empty(self.nodes[0], volume) for volume in self.volumes)
         may_lack_data = bool(self.definition.copies) or self.half_filled or empty
@@ -198,10 +217,14 @@ class Guest:
         ]
 
     def keeps_resource(self, node: Node) -> bool:
-        """A hand-written resource stays as it is, unless it lacks a volume or has the old name."""
+        """A hand-written resource stays as it is, unless it needs other volumes or has the old name."""
         decisive = [node] if node in self.by_hand else [node, *self.by_hand]
-        whole = all((found := self.resource(one)) and len(found.volumes) >= len(self.volumes) for one in decisive)
+        whole = all((found := self.resource(one)) and self._has_its_volumes(found) for one in decisive)
         return bool(self.by_hand) and whole and not self.old_name
+
+    def _has_its_volumes(self, found: Resource) -> bool:
+        lacks_absent = absent_volumes(found.text) == self.absent_disks and not any(map(found.volume, self.absent_disks))
+        return len(found.volumes) >= len(self.volumes) and lacks_absent
 
     def is_theirs(self, node: Node, volume: Volume) -> bool:
         """The administrator has set up this disk, so it may hold data whatever DRBD reports."""
@@ -222,4 +245,5 @@ class Guest:
         }
         for away in node.storage.keys() - thin.keys():
             thin[away] = resource_text.thin_volumes(name, found, away) if found else []
-        return resource_text.text(self.name, self.record.port, self.volumes, node.storage, thin)
+        absent = absent_volumes(found.text) if found and is_alone(self.nodes) else self.absent_disks
+        return resource_text.text(self.name, self.record.port, self.volumes, node.storage, thin, absent)

@@ -9,8 +9,9 @@ import yaml
 
 from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import NUMBERS
+from kisscluster.cluster.decide.drbd_config import absent_volumes
 from kisscluster.configure.decide.definitions import Definition, Error
-from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume
+from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume, removal_key
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 HEAD = "# Written by kisscluster.pair.plan: the DRBD ports and minors of the VMs. Commit it; change nothing in it.\n"
@@ -26,7 +27,7 @@ class Record(Numbers):
 
     @classmethod
     def of(cls, entry: Mapping[str, Any]) -> "Record":
-        disks = dict(enumerate(entry["disks"]))
+        disks = {number: disk for number, disk in enumerate(entry["disks"]) if disk}
         disks |= {number: entry[key] for key, number in EXTRA_KEYS.items() if key in entry}
         kept = {key: value for key, value in entry.items() if key not in ("port", "disks", *EXTRA_KEYS)}
         return cls(entry["port"], [Volume(number, one["minor"], one["path"]) for number, one in disks.items()], kept)
@@ -34,7 +35,8 @@ class Record(Numbers):
     def entry(self) -> dict[str, Any]:
         disks = {one.number: {"minor": one.minor, "path": one.path} for one in self.volumes}
         extras = {key: disks.pop(number) for key, number in EXTRA_KEYS.items() if number in disks}
-        return {**self.kept, "port": self.port, "disks": list(disks.values()), **extras}
+        places = range(max(disks, default=-1) + 1)  # a disk that was always absent has no numbers
+        return {**self.kept, "port": self.port, "disks": [disks.get(number) for number in places], **extras}
 
 
 def entry_errors(name: object, entry: object) -> list[Error]:
@@ -49,7 +51,8 @@ def entry_errors(name: object, entry: object) -> list[Error]:
     if not isinstance(name, str) or not isinstance(entry, dict):
         return [error("expected the name of a guest with its port and its disks")]
     disks = entry.get("disks")
-    good = {"port": type(entry.get("port")) is int, "disks": isinstance(disks, list) and all(map(is_disk, disks))}
+    is_list = isinstance(disks, list) and all(is_disk(one) or (at and one is None) for at, one in enumerate(disks))
+    good = {"port": type(entry.get("port")) is int, "disks": is_list}
     good |= {key: is_disk(entry[key]) for key in EXTRA_KEYS if key in entry}
     good |= {key: isinstance(entry[key], str) for key in ("was", "identity") if key in entry}
     wrong = [key for key in good if not good[key]]
@@ -162,7 +165,8 @@ class Ledger:
                 if found := node.resources.get(name) or node.resources.get(self.old_names.get(name, "")):
                     record = self.records.setdefault(name, Record(found.port, []))
                     disks = [one.number for one in found.volumes if one.number not in EXTRA_VOLUMES]
-                    if not disks or disks != list(range(len(disks))):
+                    places = sorted({*disks, *absent_volumes(found.text), *definition.absent_disks})
+                    if 0 not in disks or places[: disks[-1] + 1] != list(range(disks[-1] + 1)):
                         yield definition.error(f"its DRBD resource: expected volumes from 0 on, and `on {node.name}`")
                     elif not record.agrees_with(found):
                         yield definition.error(f"{node.name} has {found}; {NUMBERS} or the other node has {record}")
@@ -184,10 +188,12 @@ class Ledger:
     def dropped_disks(self) -> Iterator[Error]:
         """Only the administrator knows whether a disk without a resource is gone."""
         for one in self.present:
-            disks = len(self.records[one.name].disks) if one.name in self.records else 0
-            if len(one.values["disks"]) < disks:
-                why = f"key disks: the guest has {disks} disks, and a disk cannot be removed"
-                if not any(len(found.disks) == disks for found in self.found(one.name)):
+            disks = self.records[one.name].disks if one.name in self.records else []
+            kept = [disk for disk in disks if not any(removal_key(disk.path) in node.register for node in self.nodes)]
+            if kept and len(one.values["disks"]) <= kept[-1].number:
+                why = f"key disks: the guest has {kept[-1].number + 1} disks, which are known by their place: "
+                why += "to remove one, write absent in its place, as in [20G, absent, 100G]"
+                if not any(found.volume(kept[-1].number) for found in self.found(one.name)):
                     why += f"; if they were never created, or removed with an earlier {one.name}, "
                     why += f"delete the entry of {one.name} in {NUMBERS}"
                 yield one.error(why, "disks")

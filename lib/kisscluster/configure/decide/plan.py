@@ -85,6 +85,7 @@ class Attempt:
                 self._remember(guest)
                 errors += self.register.check_identity(guest)
                 self.register.identify(guest)
+                self.register.note_removals(guest)
         return errors or self._refusals() or self._room_errors()
 
     def _remember(self, guest: Guest) -> None:
@@ -137,7 +138,8 @@ class Attempt:
         out = rounds(self.absent + self.present, stages.mark, stages.release)
         out[0] = self.register.steps() + out[0]
         out += rounds(self.absent, stages.remove_disks, stages.forget_disks, self.register.close)
-        out += rounds(self.present, stages.attach, stages.mirror, stages.grow)
+        out += rounds(self.present, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
+        out += rounds(self.present, stages.grow)
         out += rounds([guest for guest in self.present if not guest.fills], *last)
         for guest in [guest for guest in self.present if guest.fills]:
             out += [[piece] for piece in pieces[guest.name]]

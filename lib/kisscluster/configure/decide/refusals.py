@@ -7,13 +7,16 @@ from itertools import product
 
 from kisscluster.base.config import CREATION_KEYS, VM, Vm
 from kisscluster.base.config_parser import stated
+from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
+from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
 from kisscluster.configure.decide import cloud_init, conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
-from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
+from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of, removal_key
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.stages import COPY_MARKS, grow
+from kisscluster.configure.decide.suspicions import how_to_delete
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
@@ -81,7 +84,7 @@ def _of_snapshot(guest: Guest) -> Iterator[Error]:
                 yield definition.wrong("was", why, guest.old_name)
             elif guest.blank:
                 yield definition.wrong(_key(guest.blank[0]), why)
-            elif any(grow(guest, node)):
+            elif guest.dropped or any(grow(guest, node)):
                 yield definition.wrong("disks", why)
 
 
@@ -94,10 +97,10 @@ def of_removal(guest: Guest) -> Iterator[Error]:
         if not definition.values.get("remove_disks"):
             continue
         for volume in guest.volumes:
-            disk = node.disks.get(volume.path)
+            disk, is_used = node.disks.get(volume.path), guest.resource(node) and not guest.was_removed(volume)
             if disk and disk.fixed:
                 yield definition.wrong("remove_disks", f"{volume.path} is not a logical volume: remove it by hand")
-            elif disk and not (disk.tagged or guest.resource(node) or disk.data == Data.WRITTEN):
+            elif disk and not (disk.tagged or is_used or disk.data == Data.WRITTEN):
                 yield definition.wrong("remove_disks", f"{volume.path} on {node.name} is not this guest's disk")
 
 
@@ -112,7 +115,19 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
-    return [*errors, *_of_sectors(guest), *_of_snapshot(guest)]
+    return [*_of_old_disks(guest)] or [*errors, *_of_sectors(guest), *_of_snapshot(guest)]
+
+
+def _of_old_disks(guest: Guest) -> Iterator[Error]:
+    """A removed disk may return only while its removal is unfinished, because the guest has not run without it."""
+    resources = list(filter(None, map(guest.resource, guest.nodes)))
+    for volume in filter(guest.was_removed, guest.volumes):
+        is_in_use = any(found.volume(volume.number) for found in resources)
+        if not is_in_use and not all(guest.is_empty(node, volume) for node in guest.nodes):
+            why = f"disk {volume.number} was removed, and its volume still has the old data. "
+            why += f"For a new, empty disk, first {how_to_delete(guest, volume)}. To get the old disk back, "
+            file = f"/var/lib/kisscluster/{Var.REGISTER / removal_key(volume.path)}"
+            yield guest.definition.wrong("disks", f"{why}delete {file} on both nodes")
 
 
 def _of_sectors(guest: Guest) -> list[Error]:
@@ -142,6 +157,9 @@ def _of_images(guest: Guest) -> Iterator[Error]:
         yield definition.wrong("import", why)
     if 0 in guest.blank and (why := home.images.get(f"{guest.name}/iso", Image()).refusal):
         yield definition.wrong("iso", why)
+    for number, entry in enumerate(definition.listed("import")):
+        if 0 in guest.blank and number in guest.absent_disks and not is_absent(entry):
+            yield definition.wrong("import", f"disk {number} is absent: expected absent in its place here, too", entry)
     if not guest.fills:
         return
     for copy in definition.copies:
@@ -215,8 +233,11 @@ def _of_rename(guest: Guest, old: str) -> Iterator[str]:
 def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
     definition, found = guest.definition, guest.resource(node)
     # `sizes` has the kernel's volumes; a hand-written file may already list more
-    if guest.name in node.running and found and len(found.sizes or found.volumes) < len(guest.volumes):
+    gains = found and len(found.sizes or found.volumes) < len(guest.volumes)
+    if guest.name in node.running and (gains or guest.dropped):
         yield definition.wrong("disks", _stop_first(guest.name, node))
+    if guest.dropped and Flags.UNFINISHED / guest.name in node.flags and guest.name not in node.held:
+        yield definition.wrong("disks", "a disk cannot be removed while a restore or rollback is unfinished")
     hardware = parsed(guest.name, guest.conf, node).hardware
     if node.confs.get(guest.name) != guest.conf and hardware not in node.hardware:
         known = ", ".join(map(str, node.hardware)) or "none"
@@ -239,9 +260,12 @@ def _of_resource(guest: Guest, node: Node) -> Iterator[Error]:
         yield definition.error(f"{file} is missing on {node.name}: copy it from the other node, where {why}")
     elif guest.old_name:
         yield definition.wrong("was", f"{why}: this guest cannot be renamed", name)
+    elif new := [volume.number for volume in guest.volumes if not found.volume(volume.number)]:
+        yield definition.wrong(_key(new[-1]), f"{why}: add the new volume to that file, on both nodes")
     else:
-        new = max(volume.number for volume in guest.volumes if not found.volume(volume.number))
-        yield definition.wrong(_key(new), f"{why}: add the new volume to that file, on both nodes")
+        lines = ", ".join(f"`{ABSENT_VOLUME.format(number)}`" for number in guest.absent_disks) or "none"
+        edit = f"on both nodes, give that file a line in place of each absent disk's volume: {lines}"
+        yield definition.wrong("disks", f"{why}: {edit}")
 
 
 def _key(number: int) -> str:

@@ -5,18 +5,18 @@ Each file begins with a guest's name:
     uuid.UUID       NAME             no new guest gets this UUID, unless its definition asks for it
     disk.PATH       NAME IDENTITY    the owner of this first disk, for the time without a guest configuration
     deletion.NAME   NAME N open|done the last `remove_disks` under this name; true counts as 1
+    removed.PATH    NAME             this disk was removed from its guest, which must not get its old data again
 """
 
 import re
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
-from urllib.parse import quote
 from uuid import NAMESPACE_OID, uuid5
 
 from kisscluster.base.config_parser import stated
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.configure.decide.definitions import Error
-from kisscluster.configure.decide.facts import Node
+from kisscluster.configure.decide.facts import Node, register_key, removal_key
 from kisscluster.configure.decide.guest import Guest
 from kisscluster.configure.decide.numbers import Ledger
 from kisscluster.configure.decide.steps import Mark, Step
@@ -38,7 +38,7 @@ class Deletion(NamedTuple):
 
 
 def owner_key(path: str) -> str:
-    return f"disk.{quote(path, safe='')[-200:]}"
+    return register_key("disk", path)
 
 
 def _disk_key(guest: Guest) -> str:
@@ -133,6 +133,16 @@ class Register:
         if deletions:
             kept["deletion"] = str(Deletion(deletions))
             self.files[f"deletion.{guest.name}"] = f"{guest.name} {kept['deletion']}"
+
+    def note_removals(self, guest: Guest) -> None:
+        for volume in guest.record.disks:
+            if volume.number in guest.absent_disks:
+                self.files[removal_key(volume.path)] = guest.name
+
+    def forget_removals(self, guest: Guest, _node: Node) -> Iterator[Step]:
+        """The stage after both nodes have attached a disk in such a place."""
+        for volume in filter(guest.was_removed, guest.volumes):
+            yield Mark(Var.REGISTER / removal_key(volume.path), False)
 
     def retire(self, guest: Guest) -> Iterator[Error]:
         """Note who leaves. A deletion holds until it is done, or another definition is applied under its name."""

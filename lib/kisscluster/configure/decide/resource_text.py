@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 
-from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
+from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME, OPTIONS, ZEROES, options
 from kisscluster.configure.decide.facts import Resource, Volume
 
 FILE = "/etc/drbd.d/{}.res"
@@ -15,13 +15,19 @@ THIN = " volume {} {{ disk {{ discard-zeroes-if-aligned yes; }} }}"
 
 
 def text(
-    name: str, port: int, volumes: Sequence[Volume], storage: Mapping[str, str], thin: Mapping[str, list[int]]
+    name: str,
+    port: int,
+    volumes: Sequence[Volume],
+    storage: Mapping[str, str],
+    thin: Mapping[str, list[int]],
+    absent: Sequence[int] = (),
 ) -> str:
     """`thin`: each node's thin volumes. drbdadm ignores a volume's options outside of `on`."""
     lines = [
         f"  volume {one.number} {{ device minor {one.minor}; disk {one.path}; meta-disk internal; }}\n"
         for one in volumes
     ]
+    lines += [f"  {ABSENT_VOLUME.format(number)}\n" for number in absent]
     lines += [
         f"  on {node} {{ address {address}:{port};{''.join(map(THIN.format, thin[node]))} }}\n"
         for node, address in storage.items()

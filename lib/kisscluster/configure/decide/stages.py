@@ -45,6 +45,13 @@ def mark(guest: Guest, node: Node) -> Iterator[Step]:
         yield steps.Mark(Var.IMPORT.of(guest.name), wanted)
     if guest.old_name:
         yield from _unmark(node, [Var.IMPORT], guest.old_name)
+    if _must_stay_down(guest) and guest.name not in node.held:
+        yield steps.HoldDown()
+
+
+def _must_stay_down(guest: Guest) -> bool:
+    """The nodes are about to have different volumes. A rename takes the guest away from both first."""
+    return bool(guest.dropped) and guest.exists and not guest.old_name
 
 
 def release(guest: Guest, node: Node) -> Iterator[Step]:
@@ -86,7 +93,8 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
         if not disk or NEW_TAG in disk.tags:
             has_data = not all(guest.is_empty(one, volume) for one in guest.nodes)
             resynced = has_data and _size_in_use(guest, volume) >= guest.sizes[volume.number]
-            yield steps.CreateDisk(volume.path, size, begun=bool(disk), resynced=resynced)
+            is_replacement = guest.was_removed(volume) and not resynced
+            yield steps.CreateDisk(volume.path, size, bool(disk), resynced, must_be_zeroed=is_replacement)
     text = "" if guest.keeps_resource(node) else guest.resource_text(node)
     if found and found.text == text:
         text = ""
@@ -95,9 +103,10 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
     replaced = bool(state and state.disk in FAILED_DISK) and any(guest.is_empty(node, one) for one in guest.volumes)
     lacks_volumes = bool(new or down or replaced)
     was_interrupted = steps.note(guest.name) in node.unfinished
-    if text or lacks_volumes or was_interrupted:
+    drops = found is not None and any(map(found.has, guest.dropped))
+    if text or lacks_volumes or drops or was_interrupted:
         is_secondary = found is not None and state is not None and not state.primary
-        reconnect = is_secondary and lacks_volumes
+        reconnect = drops or (is_secondary and lacks_volumes)
         yield steps.Attach(text, new, guest.blank, reconnect, words=_attach_words(guest, node, bool(text)))
     for volume, disk, size in wanted:
         can_grow = not guest.is_fixed(node, volume) and not is_alone(guest.nodes)
@@ -126,8 +135,9 @@ def _grown(guest: Guest, volume: Volume) -> str:
 def _attach_words(guest: Guest, node: Node, rewritten: bool) -> str:
     if not guest.exists or guest.old_name:
         return ""
-    if guest.blank:
-        return ", ".join(f"new empty {volume_name(number)}" for number in guest.blank)
+    if guest.blank or guest.dropped:
+        removed = [f"{volume_name(number)} removed" for number in guest.dropped]
+        return ", ".join([*removed, *(f"new empty {volume_name(number)}" for number in guest.blank)])
     if any(guest.is_empty(node, volume) for volume in guest.volumes):
         return f"new copy on {node.name}, DRBD fills it"
     return f"DRBD resource {'rewritten' if rewritten else 'brought up'} on {node.name}"
@@ -143,6 +153,12 @@ def mirror(guest: Guest, node: Node) -> Iterator[Step]:
         yield steps.FirstCopy()
     elif leads and (guest.blank or new or stuck):
         yield steps.Mirror(guest.blank)
+
+
+def let_start(guest: Guest, node: Node) -> Iterator[Step]:
+    """Both nodes have the same volumes again."""
+    if (guest.name in node.held or _must_stay_down(guest)) and not is_alone(guest.nodes):
+        yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
 
 def grow(guest: Guest, node: Node) -> Iterator[Step]:

@@ -33,6 +33,11 @@ class MoveMark(Step):
 
 
 @dataclass
+class HoldDown(Step):
+    """Set the flag `unfinished`, so that neither node starts the guest while their volumes differ."""
+
+
+@dataclass
 class ClearFlag(Step):
     name: str
 
@@ -58,6 +63,7 @@ class CreateDisk(Step):
     size: int
     begun: bool = False
     resynced: bool = False  # DRBD will overwrite all of it with the other copy
+    must_be_zeroed: bool = False  # however long that takes: LVM may reuse the space of the guest's removed disk
 
 
 @dataclass
@@ -79,7 +85,7 @@ class Attach(Step):
     text: str
     new: list[Volume]
     blank: list[int]  # new on both nodes
-    reconnect: bool  # DRBD learns of a further volume only when it connects
+    reconnect: bool  # DRBD learns of a further or removed volume only when it connects
 
 
 @dataclass

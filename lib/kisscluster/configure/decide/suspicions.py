@@ -2,13 +2,19 @@
 
 from collections.abc import Iterator
 
+from kisscluster.base.definition_text import POOL
 from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
+from kisscluster.configure.decide.facts import Volume, pool_of
 from kisscluster.configure.decide.guest import Guest, without_metadata
+
+MOVE = "/usr/share/doc/kisscluster/move-disks.md"
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
     yield from _inserted_disk(guest)
     yield from _bad_sizes(guest)
+    yield from _removed_disks(guest)
+    yield from _other_pool(guest)
     for copy in guest.definition.copies if guest.fills else ():
         image = guest.home.images.get(f"{guest.name}/{copy.volume}")
         if image and image.looks_like:
@@ -20,6 +26,31 @@ def of_guest(guest: Guest) -> Iterator[str]:
             yield guest.definition.wrong(copy.key, why, copy.file).line
 
 
+def how_to_delete(guest: Guest, volume: Volume) -> str:
+    nodes = " and ".join(node.name for node in guest.nodes if volume.path in node.disks)
+    if any(node.disks[volume.path].fixed for node in guest.nodes if volume.path in node.disks):
+        return f"erase {volume.path} on {nodes}"
+    return f"type on {nodes}: {'lvremove' if volume.path.startswith('/dev/') else 'rm'} {volume.path}"
+
+
+def _removed_disks(guest: Guest) -> Iterator[str]:
+    """In every run, until the volume is gone. A later volume of the administrator's may have its name."""
+    for volume in [disk for disk in guest.record.disks if disk.number in guest.absent_disks]:
+        disks = [node.disks[volume.path] for node in guest.nodes if volume.path in node.disks]
+        if disks and (volume.number in guest.dropped or all(disk.tagged for disk in disks)):
+            why = f"the absent disk {volume.number} keeps its data and its space"
+            yield guest.definition.error(f"{why}: to delete it, {how_to_delete(guest, volume)}").line
+
+
+def _other_pool(guest: Guest) -> Iterator[str]:
+    """A guest may have a further disk in another pool on purpose."""
+    definition, pools = guest.definition, sorted({pool_of(volume.path) for volume in guest.volumes})
+    is_default = definition.values["pool"] == POOL and guest.by_hand
+    if guest.exists and pool_of(definition.path(0)) not in pools and not is_default:
+        why = f"existing disks stay in {', '.join(pools)}, and only new ones go there: to move them, see {MOVE}"
+        yield definition.at_source(definition.wrong("pool", why)).line
+
+
 def _bad_sizes(guest: Guest) -> Iterator[str]:
     for volume in guest.volumes:
         if is_bad_size(without_metadata(size := guest.volume_size(volume))):
@@ -29,14 +60,15 @@ def _bad_sizes(guest: Guest) -> Iterator[str]:
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:
     """The list is longer, and a disk's size has moved to a later place."""
-    disks = [guest.home.disks.get(volume.path) for volume in guest.record.disks]
-    if not guest.exists or len(disks) - 1 not in guest.blank:
+    volumes = [volume for volume in guest.volumes if volume in guest.record.disks]
+    if not guest.exists or volumes[-1].number not in guest.blank:
         return
-    wanted = [guest.volume_size(volume) for volume in guest.record.disks]
-    for number, disk in enumerate(disks):
-        if disk and disk.size < wanted[number] and any(0 <= disk.size - size < disk.extent for size in wanted[number:]):
-            why = f"disks are known by their place: disk {number} keeps its data and grows, "
-            why += f"and the new empty disk is number {len(disks) - 1}"
+    wanted = [guest.volume_size(volume) for volume in volumes]
+    for place, volume in enumerate(volumes):
+        disk = guest.home.disks.get(volume.path)
+        if disk and disk.size < wanted[place] and any(0 <= disk.size - size < disk.extent for size in wanted[place:]):
+            why = f"disks are known by their place: disk {volume.number} keeps its data and grows, "
+            why += f"and the new empty disk is number {volumes[-1].number}"
             skips = ". Check backup_skip" if "backup_skip" in guest.definition.values else ""
             yield guest.definition.wrong("disks", why + skips).line
             return

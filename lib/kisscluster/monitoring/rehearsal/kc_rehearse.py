@@ -21,7 +21,7 @@ from kisscluster.base.systemd import unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.flags import clear_failure
 from kisscluster.cluster.arguments import edited_vm, load_node
-from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.decide.drbd_config import absent_volumes, options
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.decide.start_order import Capacity, Guest
@@ -145,7 +145,8 @@ def lacking(vm: Vm, extra: str) -> Finding:
 def attempted(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Finding, Trial]:
     """Try QEMU. If it fails and no file is missing, its own message is reported."""
     devices = kernel.volumes(vm.name)
-    disks = len(hardware.classify_volumes(vm, devices).disks) if devices else 1
+    absent = absent_volumes(kernel.resource_file(vm.name))
+    disks = len(hardware.classify_volumes(vm, devices, absent).disks) if devices else 1
     tried = attempt(call.runner, with_processor(local, vm), local.run.root, shared.addresses, shared.hidden, disks)
     if not tried.why:
         if not tried.whole and (gone := missing_device(vm.extra)):

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from kisscluster.base.config import Vm
-from kisscluster.base.definition_text import MIB, size_text
+from kisscluster.base.definition_text import ABSENT, MIB, size_text
 from kisscluster.base.terminal import print_table
 from kisscluster.hypervisor.hardware import uuid_of
 from kisscluster.hypervisor.usage import Rates
@@ -55,7 +55,7 @@ def print_ids(vms: list[Vm]) -> None:
 def print_long(rows: list[Row], memory: ByNode, groups: dict[str, ByNode]) -> None:
     table: list[tuple[str, ...]] = [(*FIRST, "DISKS", "LOAD", "DISK/s", "NET/s", "ADDRESSES")]
     for row in rows:
-        disks = "+".join(short(size * MIB) for size in row.disks) or "?"
+        disks = "+".join(short(size * MIB) if size else ABSENT for size in row.disks) or "?"
         table.append((*_first(row), disks, *_activity(row), " ".join(row.addresses)))
     print_table(table)
     print()

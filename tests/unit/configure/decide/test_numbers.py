@@ -118,11 +118,11 @@ def test_damaged_entry_in_the_file_of_allocated_ports_and_minors_stops_the_whole
         assert line.startswith(f"numbers.yml: {name}: ") and why in line and "from git" in line
 
 
-def test_removing_a_disk_from_a_guest_definition_is_refused(pair: Pair) -> None:
+def test_shorter_list_of_disks_is_refused(pair: Pair) -> None:
     pair.define("a", disks=["1M", "1M"])
     pair.apply()
     pair.define("a")
-    assert pair.refusal() == "vm/a.yml: key disks: the guest has 2 disks, and a disk cannot be removed"
+    assert pair.refusal().startswith("vm/a.yml: key disks: the guest has 2 disks, which are known by their place")
     pair.define("a", state="absent", remove_disks=True)
     pair.apply()
     pair.define("a")

@@ -103,7 +103,7 @@ def test_guest_keeps_its_other_data_through_migration_failover_backup_and_restor
     mail.is_mirrored()
     site.type(HOME, f"kc-vm-start {VM}")
     mail.check(HOME, kept)
-    site.type(HOME, f"kc-compare {VM} && kc-snapshot {VM}")
+    site.type(HOME, f"kc-compare --share 100 {VM} && kc-snapshot {VM}")
     mail.write(HOME, {0: "x", 2: "x"})
     site.type(HOME, f"kc-vm-stop --now {VM} && kc-rollback --yes {VM} && kc-vm-start {VM}")
     mail.check(HOME, kept)

@@ -51,10 +51,8 @@ class PairWithMembers(StockPair):
             self.write(node, "/etc/systemd/system/lab-agent.service", stock_image.AGENT_UNIT.replace(" --no-dots", ""))
             for vm in VMS:
                 self.write(node, f"/etc/kisscluster/vm/{vm}.conf", setup.vm_conf(vm, **self.guests))
-        self.both("systemctl daemon-reload; sync", PATIENCE)
-        for node in NODES:
-            self.run(node, "systemctl restart lab-agent", PATIENCE, check=False)  # it ends before it answers
-            self.booted(node)
+        self.both("systemctl daemon-reload; sync; systemd-run --on-active=1 systemctl restart lab-agent", PATIENCE)
+        self.wait_for_writes(*NODES)  # a restart would lose a command's answer
 
     def counter(self, node: str, vm: str) -> int:
         """Only the node can read its volumes."""

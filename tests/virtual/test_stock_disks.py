@@ -127,7 +127,7 @@ def disks_are_plugged_in_a_minute_late(pair, desk):
 
 
 def reboot_moves_the_guests_before_debian_stops_their_disks(pair, desk):
-    """The other laboratories mask drbd-graceful-shutdown and blk-availability."""
+    """The other laboratories mask blk-availability."""
     node = pair.dots("web1").last().node
     mark(pair, node, "web1")
     pair.reboot(node)

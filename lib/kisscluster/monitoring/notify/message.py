@@ -82,7 +82,7 @@ def subject_of(config: Config, message: Message) -> str:
     begins_with_names = text.startswith(f"{names(about)}: ")
     room = max(MIN_SUBJECT, WIDTH - len(head + end))
     names_hide_it = begins_with_names and len(about) > 1 and len(names(about)) > room - MIN_SUBJECT
-    if names_hide_it and topic_of(message.cause.topic).of_guests:
+    if names_hide_it:
         text = f"{len(about)} guests{text.removeprefix(names(about))}"
     return head + shortened(text, room, least=2 if begins_with_names else 1) + end
 

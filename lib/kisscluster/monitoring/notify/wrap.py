@@ -4,6 +4,7 @@ import re
 import textwrap
 
 WIDTH = 76
+MAX_CAUSE = 120  # characters; with the rest of its subject, that fits into a text message
 # A shell word, and the operators that may end a line without a backslash
 WORD = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\])+""")
 PARTS = ("&&", "||", ";")
@@ -29,9 +30,9 @@ def wrap_command(command: str) -> list[str]:
 
 
 def shortened(text: str, room: int, least: int = 1) -> str:
-    """Drop clauses from the end until the text fits. The first `least` clauses stay, cut if necessary."""
-    clauses = re.split(r"(?<=[:;]) (?!it was: )(?<!it was: )", text)  # never end with "it was"
+    """Drop clauses from the end until the text fits. The first `least` clauses name the cause, and stay."""
+    clauses = re.split(r"(?<=[:;]) (?!it was: )(?<!it was: )(?<!not running: )", text)  # those words name no cause
     while len(clauses) > least and len(" ".join(clauses)) > room:
         clauses.pop()
     out = " ".join(clauses).rstrip(":;")
-    return out if len(out) <= room else f"{out[: room - 3]}..."
+    return out if len(out) <= MAX_CAUSE else f"{out[: MAX_CAUSE - 3]}..."

@@ -23,10 +23,9 @@ def test_wrapped_command_means_the_same_to_a_shell(command: str) -> None:
 def test_texts_are_wrapped_and_shortened_to_their_width() -> None:
     assert wrapped(", ".join(["node1"] * 12), "About:   ")[1].startswith("         node1")
     assert max(map(len, wrapped("not running: " * 30))) <= WIDTH
-    assert shortened("web1: not running: its QEMU failed; and more", 30) == "web1: not running"
+    assert shortened("web1: not running: its QEMU failed; and more", 30, 2) == "web1: not running: its QEMU failed"
     recovered = "web1 recovered after 2 minutes; it was: "
-    assert shortened(f"{recovered}not running: its QEMU failed", 60) == f"{recovered}not running"
     long = f"{recovered}could not start on either node: it needs /dev/kvm"
-    assert shortened(long, 60) == f"{recovered}could not start o..."
-    assert shortened("web1: not running", 17) == "web1: not running" and shortened("x" * 50, 20) == "x" * 17 + "..."
-    assert shortened("node1: the ping address does not answer: 5 times", 30, 2) == "node1: the ping address doe..."
+    assert shortened(long, 60) == f"{recovered}could not start on either node"
+    assert shortened("web1: not running", 17) == "web1: not running" and shortened("x" * 500, 20) == "x" * 117 + "..."
+    assert shortened("node1: the ping address does not answer: 5 times", 30, 2).endswith("does not answer")

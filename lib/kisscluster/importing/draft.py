@@ -194,6 +194,8 @@ class Draft:
             if bridge not in self.bridges:
                 known = f" (this machine has {', '.join(self.bridges)})" if self.bridges else ""
                 self.note("bridge", f"replace `{bridge}` with a bridge of both nodes{known}")
+            if "trunks=" in bridge:
+                self.note("bridge", "a trunk loses each VLAN that has its own bridge: give the guest a card there")
         macs = [card.mac for card in self.cards]
         try:
             out["mac"] = VALIDATOR.check("macs", macs)

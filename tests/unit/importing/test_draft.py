@@ -117,6 +117,7 @@ def test_import_turns_an_unknown_network_into_a_placeholder_with_a_comment(card:
         found, text = from_proxmox(f"memory: 512\nnet0: {card}\n")
     assert found["bridge"] == bridge
     assert (f"replace `{bridge}` with a bridge of both nodes (this machine has br0)" in text) == (bridge != "br0")
+    assert ("a trunk loses each VLAN" in text) == ("trunks" in card)
     if re.search("[= ]", bridge):
         with pytest.raises(ValidateError):
             VALIDATOR.check("interfaces", bridge)

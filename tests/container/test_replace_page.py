@@ -65,7 +65,7 @@ def new_switch(pair: ContainerPair) -> None:
 # Physical work, by the section and the number of the block that follows it
 MANUAL_WORK: dict[tuple[str, int], Callable[[ContainerPair], None]] = {
     ("A machine", 0): lambda pair: replace_node2(pair, "/usr/local/sbin/lvcreate"),
-    ("A disk", 1): new_disk, ("The switch", 0): new_switch}
+    ("A disk", 2): new_disk, ("The switch", 0): new_switch}
 # node2's addresses from its next boot on
 NEW_ADDRESSES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"),
                  "An address on the storage link": (STORAGE, "10.0.0.12")}
@@ -73,6 +73,8 @@ NEW_ADDRESSES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"),
 
 def type_line(pair: ContainerPair, node: str, line: str) -> None:
     """Type a line, once for each guest if it asks for that. After `reboot`, wait until the node is back."""
+    if line == "poweroff":
+        return shut_down(pair, node)
     for vm in VMS if EACH_GUEST in line else ("",):
         boots = pair.boots(node)
         typed = line.replace("web1", vm or "web1").replace("enp3s0", "stor")
@@ -87,7 +89,7 @@ def control(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory)
     return ControlMachine(containers, tmp_path_factory.mktemp("control"), settings)
 
 
-@pytest.mark.parametrize("name", sample(WITH_ANSIBLE, "A machine"))
+@pytest.mark.parametrize("name", sample(WITH_ANSIBLE, "A machine", hours=["A disk"]))
 def test_manuals_procedures_for_replacing_hardware_with_ansible_leave_a_healthy_pair(
         pair: ContainerPair, control: ControlMachine, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """pair.yml is changed as the page prescribes."""
@@ -156,8 +158,7 @@ def shut_down(pair: ContainerPair, name: str) -> None:
 
 
 @pytest.mark.rare
-def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(
-        pair: ContainerPair, control: ControlMachine) -> None:
+def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(pair: ContainerPair) -> None:
     """Each node reports the failure and the recovery. Each step takes the administrator ten minutes."""
     notifications: list[str] = []
 
@@ -168,8 +169,6 @@ def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notificati
             notifications.extend(pair.run(node, f"cat {RECEIVED}; : > {RECEIVED}").stdout.splitlines())
             print(f"-- {what}: {node}", *notifications, pair.run(node, "kc-status", check=False).stdout, sep="\n")
 
-    for node in NODES:
-        control.authorise_key(node)
     define(pair)
     for node in NODES:
         pair.write(node, "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
@@ -181,7 +180,7 @@ def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notificati
     pair.wait(lambda: not has_no_problem(pair), REPORT_TIME, "kc-status reports it")
     ten_minutes_later("failed")
     assert notifications == ["wrong lab: critical: web1, web2: its disk on node2 has failed; all guests run"] * 2
-    standby, install, configure, back = WITH_ANSIBLE["A disk"]
+    standby, _, new_group, configure, back = WITH_ANSIBLE["A disk"]
     for line in standby.lines:
         type_line(pair, "node2", line)
     ten_minutes_later("standby")
@@ -189,9 +188,9 @@ def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notificati
     ten_minutes_later("off")
     new_disk(pair)
     ten_minutes_later("a new disk")
-    for line in install.lines:
-        control.type(line, {})
-    ten_minutes_later("installed")
+    for line in new_group.lines:
+        type_line(pair, "node2", line)
+    ten_minutes_later("a volume group")
     for node, step in (("node1", configure), ("node2", back)):
         for line in step.lines:
             type_line(pair, node, line)

@@ -42,7 +42,7 @@ def recipes(way: str) -> dict[str, list[Step]]:
     for section in re.split(r"^## ", page, flags=re.M)[1:]:
         heading, _, text = section.partition("\n")
         parts = dict(re.findall(r"^\*\*(With Ansible|By hand|Both ways end)\b(.*?)(?=^\*\*|\Z)", text, re.M | re.S))
-        before = text.partition("\n**")[0]
+        before = text.partition("\n**With Ansible")[0]
         out[heading] = steps(before + "\n") + steps(parts[way]) + steps(parts.get("Both ways end", ""))
     return out
 

@@ -119,10 +119,10 @@ def test_alarm_is_critical_if_the_next_failover_would_fail(key: str, level: Leve
     assert ALARMS[key].level == level
 
 
-def test_alarms_of_the_same_topic_have_the_same_severity_except_in_two_topics() -> None:
-    """A state file names only the topic. No state file has the topic `unfit` or `unequal`."""
+def test_alarms_of_the_same_topic_have_the_same_severity_except_in_three_topics() -> None:
+    """A state file names only the topic. No state file has the topic `unfit`, `unequal` or `crashed`."""
     mixed = {key.partition(":")[0] for key, row in ALARMS.items() if row.level != level_of(key.partition(":")[0])}
-    assert mixed == {"unfit", "unequal"}
+    assert mixed == {"unfit", "unequal", "crashed"}
 
 
 def test_commands_of_a_failover_do_not_import_the_alarm_texts() -> None:

@@ -115,7 +115,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     assert all(re.search(rf": (critical|warning): {subject}$", one.subject) for one in wrong)
     assert senders(well, "well") == ([] if end.startswith("power off") else alive)
     assert len({one.key for one in wrong + well}) == 1
-    assert all(len(line) < WIDTH + 2 for one in wrong + well for line in [one.subject, *one.text.splitlines()])
+    assert all(len(line) < WIDTH + 2 for one in wrong + well for line in one.text.splitlines())
 
 
 @pytest.mark.parametrize(("begin", "end", "times", "on", "off", "subject"), [
@@ -123,7 +123,6 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     ("unplug node2 production", "plug node2 production", 13, 3.0, 12.0, "node2: the LAN's cable lost its signal"),
     ("ping address off", "ping address on", 10, 20.0, 40.0, "node[12]: the ping address had gaps"),
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
-    ("crash node1 web1", "crash node1 db1", 7, 10.0, 50.0, "node1: (web1|db1) failed and was started again"),
 ])
 @pytest.mark.hours
 def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_ends(

@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab import package, virtual
 from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed
-from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
+from tests.lab.manual_steps import BY_HAND, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, other
 from tests.lab.virtual_bare import BarePair
@@ -111,12 +111,10 @@ def test_replaced_disk_is_mirrored_again(
     """It follows docs/replace.md, with the real LVM commands."""
     pair = control.pair
     assert isinstance(pair, BarePair)
-    for number, step in enumerate(recipe):
-        if number == 1:
-            pair.new_disk(node)
+    for step in recipe:
         for line in step.lines:
-            if CONTROL_MACHINE in step.where:
-                play(control)
+            if line == "poweroff":
+                pair.new_disk(node)
             elif line == "kc-configure":
                 play_vms(control, definitions)
             else:

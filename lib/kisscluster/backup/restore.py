@@ -287,6 +287,7 @@ def start(job: Restore) -> int:
     call.log(f"{job.name} {'would be' if call.dry else 'is'} restored, and stays stopped until: kc-vm-start {job.name}")
     if job.is_clone:
         call.log(f"it has the host name and IP address of {job.of}: stop {job.of} first")
-        call.log('its MAC address is new, so a cloud image may have no network: see "Clone" in guests.md')
+        page = "/usr/share/doc/kisscluster/guests.md"
+        call.log(f'its MAC address is new, so a cloud image may have no network: see "Clone" in {page}')
     call.answer(vm=job.name, running="no")
     return Exit.OK

@@ -62,7 +62,8 @@ FETCH, HOSTNAME = ("scp -p {peer}:{what} {what}", "", "file"), ("hostnamectl hos
 FULL = ("df -h {what}; df -i {what}; "
         "find $(findmnt -no TARGET -T {what}) -xdev -type f -printf '%k KiB %p\\n' | sort -n | tail",
         "free some space: the largest files are shown last", "full")
-OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; otherwise see networks.md"
+OWN_LINK = ("the command suits only a direct cable, or a VLAN of the two nodes; "
+            "otherwise see /usr/share/doc/kisscluster/networks.md")
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 # Guests that are down or frozen for one reason share a text, and so a line. decisions.py joins their commands
@@ -70,6 +71,7 @@ MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
            f"reconnect the peer or switch it on, and nothing is lost; or {CONFIRM[1]}")
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "{back}, and nothing is lost; or{caution} continue without it, and lose {loss}")
+CRASHED = "journalctl -u kc-vm@{vm} -n 20", "find the cause, also in the guest's own log"
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "until this is fixed, this node starts no guest, and cannot see whether those of the peer run"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
@@ -179,9 +181,9 @@ ALARMS = {
     "resources:secret": Row(WARNING, "the nodes have different secrets for DRBD, or only one has a secret: no disk can "
         "connect again", "editor /etc/drbd.d/global_common.conf",
         "give both the same cram-hmac-alg and shared-secret, then type kc-adjust for each guest"),
-    "sectors:differ": Row(CRITICAL, "the disks of {guests} have sectors of {mine} bytes on this node, and of {theirs} "
-        "on the peer: the two copies can differ unnoticed", "lsblk --output NAME,LOG-SEC",
-        "give both nodes the same sector size: see /usr/share/doc/kisscluster/trouble.md"),
+    "sectors:differ": Row(CRITICAL, "the disks have sectors of {mine} bytes on this node, and of {theirs} on the peer: "
+        "the two copies of {guests} can differ unnoticed", "lsblk --output NAME,LOG-SEC",
+        "give both nodes the same sector size: see `sectors` in /usr/share/doc/kisscluster/trouble.md"),
     "unlike:mtu": Row(WARNING, "the MTU of {bridges} is {mine} on this node, and {theirs} on the peer: a guest can "
         "lose large packets after a failover", "ip link show type bridge", "set the same MTU on both nodes",
         stops_upgrade=False),
@@ -227,6 +229,8 @@ ALARMS = {
         "before you reset {node} or switch it off, read `hung` in /usr/share/doc/kisscluster/trouble.md"),
     "slow:disk": Row(WARNING, "{node}'s disk {disks} needs seconds for a request, which slows guests on both nodes",
         "journalctl -k -p warning", "check that disk and its controller"),
+    "slow:link": Row(WARNING, "the storage link has slowed to {speed} Mbit/s, from {best}", "", "replace its cable: "
+        "guests write slowly, and a migration may become a restart", own=True),
     "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
         "kc-standby off", "check that disk and its controller: until you type the command, {node} gets no guests back",
         topic=Topic(group="peer")),
@@ -275,7 +279,7 @@ ALARMS = {
     "notify:failed": Row(WARNING, "{error}", "kc-notify --test", "", "notify"),  # "PROGRAM failed: ..."
     # Only what would be critical if it lasted is counted. A node without its LAN cannot run the guests in a failover
     "restless:flapping": Row(CRITICAL, "{counts}", "kc-log --since '2 hours ago'",
-        "for a cable, check its plugs, then replace it; for a guest, read the output of the command", "log",
+        "for a cable, check its plugs, then replace it; otherwise read the output of the command", "log",
         topic=LOCAL),
     # The advice is part of the text, because an older peer knows only the released remedies
     "restless:gaps": Row(CRITICAL, "{counts}; that can cancel a failover: {advice}", *EDIT),
@@ -329,6 +333,9 @@ ALARMS = {
     "setup:uplink": Row(WARNING, "no network card is a port of {bridge}: its guests do not reach the LAN",
         "ip -brief address; bridge link",
         "add the LAN card, and remove whatever else configures it: see /usr/share/doc/kisscluster/networks.md"),
+    "setup:spanning_tree": Row(WARNING, "spanning tree on {bridge} cuts a guest off for up to {seconds:g} s after each "
+        "start or migration", "ip -details link show {bridge}; bridge link",
+        "switch it off, unless that makes a loop: see /usr/share/doc/kisscluster/networks.md"),
     "setup:password": Row(WARNING, "every user can read a password in {file}, line {lines}", EDITOR,
         "move it to a file that only root can read, then change it: see /usr/share/doc/kisscluster/passwords.md"),
     "setup:password_file": Row(WARNING, "every user can read the password file {file}", "chmod 600 {file}",
@@ -369,8 +376,8 @@ ALARMS = {
     "unready:kvm": Row(CRITICAL, MISSING, "modprobe kvm_intel || modprobe kvm_amd; ls -l /dev/kvm",
         "if modprobe fails, switch virtualisation on in the BIOS", "kvm"),
     "disk:no_group": Row(CRITICAL, "its disk is missing: there is no {missing}", "lsblk --fs; vgs",
-        APPEARS + "; for a new disk, see /usr/share/doc/kisscluster/replace.md", "group",
-        topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk holds the copies of many guests
+        APPEARS + "; for a new disk, type vgcreate and then kc-configure: see /usr/share/doc/kisscluster/replace.md",
+        "group", topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk serves many guests
     "disk:no_volume": Row(CRITICAL, "its disk is missing: its volume does not exist, or is not active",
         "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}", "", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),
@@ -395,7 +402,7 @@ ALARMS = {
     "apart:old_instance": Row(CRITICAL, "its disk is not mirrored: the peer still has its old, frozen instance", "",
         "reset the peer, unless it does so by itself within a minute"),
     "apart:no_resync": Row(CRITICAL, "its disk is not mirrored: the copy on {node} is {state}, and no resync starts",
-        "", "do not reconnect them: see /usr/share/doc/kisscluster/trouble.md"),
+        "", "do not reconnect them: see `apart` in /usr/share/doc/kisscluster/trouble.md"),
     "resync:running": Row(WARNING, "its copy on {node} is being brought up to date", topic=MIRROR),
     "resync:verify": Row(WARNING, "the two copies of its disk are being compared"),
     "split:both": Row(CRITICAL, "split brain: both copies were written to", *CHOOSE),
@@ -436,6 +443,9 @@ ALARMS = {
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
+    "crashed:once": Row(WARNING, "it crashed and was started again: {times} at {time}, on {node}", *CRASHED,
+        topic=Topic(staged=True), stops_upgrade=False),
+    "crashed:often": Row(CRITICAL, "it keeps crashing: {times} at {time}, on {node}", *CRASHED),
     "unfinished:interrupted": Row(CRITICAL, "not running: a restore or rollback was interrupted", "{command}",
         "run it again", topic=Topic(of_guests=True)),
     "unfinished:removal": Row(CRITICAL, "not running: the removal of a disk is not finished", "kc-configure"),

@@ -96,6 +96,7 @@ class Run:
     OLD_KEYS = RunFolder("local/oldkeys").by("kc_vm_start")
     STOPPING = RunFolder("local/stopping").by("kc_vm_stop stopping send guest")
     FAILED = RunFolder("local/failed").by("kc_vm_stop")
+    CRASHED = RunFolder("local/crashed").by("crashes")
     OFF = RunFolder("local/off").by("kc_vm_stop guest")
     HALTED = RunFolder("local/halted").by("running_guests")
     SILENT = RunFolder("silent").by("running_guests")
@@ -124,6 +125,7 @@ class Run:
     LEAVE_DEADLINE = RunFile("deadline/leave").by("leaving")  # exists while guests migrate
     POWER_DEADLINE = RunFile("deadline/power").by("kc_power")
     LINK_SPEED = RunFile("link").by("weighing")
+    BEST_SPEED = RunFile("link.best").by("weighing")  # of the storage link's card, since the boot
     ZSTD = RunFile("local/zstd").by("weighing")
     WEIGHT = RunFolder("weight").by("weighing")
     WEIGHING = RunFile("weighing").by("weighing")

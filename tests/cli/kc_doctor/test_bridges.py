@@ -55,3 +55,10 @@ def test_doctor_warns_before_the_reboot_that_udev_starts_ifup_for_a_card_of_netw
     (doctor.base / "root/etc/systemd/system").mkdir(parents=True, exist_ok=True)
     (doctor.base / "root/etc/systemd/system" / unit).symlink_to("/dev/null")
     doctor.expect(0)
+
+
+@pytest.mark.parametrize(("state", "status"), [(1, 1), (0, 0), (2, 0)])
+def test_doctor_names_the_kernels_spanning_tree_on_a_guests_bridge(doctor: DoctorNode, state: int, status: int) -> None:
+    kind = {"info_kind": "bridge", "info_data": {"stp_state": state, "forward_delay": 1500}}
+    doctor.ip([link | {"linkinfo": kind} if link["ifname"] == "br0" else link for link in interfaces()])
+    assert ("spanning tree on br0 cuts a guest off for up to 30 s" in doctor.expect(status)) == bool(status)

@@ -57,6 +57,14 @@ def test_rehearsal_is_due_every_hour_and_after_a_problem_every_five_minutes(
         assert at(seconds) == at(2 * seconds - 1) != at(2 * seconds)
 
 
+def test_rehearsal_after_a_problem_is_repeated_once_lvm_has_changed(node: FakeNode, rehearsal_clock: mock.Mock) -> None:
+    with mock.patch.dict(os.environ, node.environment()):
+        config, run = load(str(node.etc / "kisscluster.conf")), State(str(node.run))
+        before = [fingerprint(config, run, unready) for unready in (False, True)]
+        (node.base / "root/etc/lvm/backup").mkdir(parents=True)
+        assert fingerprint(config, run, False) == before[0] and fingerprint(config, run, True) != before[1]
+
+
 def test_rehearsal_is_not_repeated_if_only_the_timestamp_of_dev_kvm_changes(node: FakeNode) -> None:
     """KVM reports each new VM to udev, including that of a rehearsal."""
     kvm = node.base / "root/dev/kvm"

@@ -36,7 +36,7 @@ class Member(Notifier):
         """Copy what the heartbeat carries of the peer's kc-notify."""
         theirs, copy = peer.node.run / "local", self.node.run / "peer/local"
         shutil.copy(theirs / "tells", copy)
-        for name in ("told", "wrong"):
+        for name in ("told", "wrong", "crashed"):
             shutil.rmtree(copy / name, ignore_errors=True)
             if (theirs / name).exists():
                 shutil.copytree(theirs / name, copy / name)
@@ -100,26 +100,20 @@ def test_hooks_of_both_nodes_get_the_same_key_and_their_own_sender(tmp_path: Pat
     assert sorted((tmp_path / "keys").read_text().splitlines()) == expected
 
 
-def test_crashing_guest_is_reported_by_the_peer_that_never_saw_it_down(tmp_path: Path) -> None:
-    """Its own node has an open alarm for it, and so sends no second one."""
+def test_crash_is_also_reported_by_the_peer(tmp_path: Path) -> None:
     own, peer = (Member(tmp_path, name) for name in NODES)
     own.node.answer("systemctl", "show", "echo Id=kc-vm@web1.service; echo NRestarts=1")
-    own.stop("web1")
-    assert len(own.after_a_while()) == 1
-    own.start()
-    own.node.answer("systemctl", "show", "echo Id=kc-vm@web1.service; echo NRestarts=6")
     own.run()
-    assert events(own, peer, 130) == ["wrong"] and own.received() == []
+    assert events(own, peer, 130) == ["wrong"]
 
 
-def test_many_crashing_guests_with_open_alarms_cause_no_second_message(notifier: Notifier) -> None:
+def test_many_flapping_guests_with_open_alarms_cause_no_second_message(notifier: Notifier) -> None:
     guests = [f"web{number}" for number in range(1, 10)]
     notifier.node.add_guests(len(guests))
     notifier.stop(*guests)
-    units = f"for vm in {' '.join(guests)}; do echo Id=kc-vm@$vm.service; echo NRestarts=$count; echo; done"
-    notifier.node.answer("systemctl", "show", f"count=1; {units}")
     assert notifier.after_a_while()
-    notifier.node.answer("systemctl", "show", f"count=6; {units}")
+    for series in (notifier.node.run / "series").glob("down.*"):
+        series.write_text(series.read_text().replace("1 1 ", "1 5 ", 1))
     notifier.run()
     assert "and 6 more" in (notifier.node.run / "local/wrong/restless").read_text()
     assert notifier.after_a_while() == []

@@ -18,10 +18,12 @@ def record_difference(node: FakeNode, text: str) -> None:
 
 
 @pytest.mark.parametrize(("text", "level"), [
-    (result(1), "WARNING"), (result(32), "WARNING"), (result(33), "CRITICAL"), ("a damaged record", "CRITICAL")])
+    (result(1), "WARNING"), (result(1000), "WARNING"), (result(64 * 256), "WARNING"), (result(100 * 256), "CRITICAL"),
+    ("a damaged record", "CRITICAL")])
 def test_few_differing_blocks_are_a_warning_that_stops_no_upgrade(node: FakeNode, text: str, level: str) -> None:
     make_healthy(node)
     record_difference(node, text)
+    node.drbd("web1", PRIMARY, oos=4 * int(text.split()[0]) if text[0].isdecimal() else 4)
     assert node.call("kc-check").stdout.startswith(level)
     (found,) = json.loads(node.call("kc-status", "--json").stdout)["problems"]
     assert (found["topic"], found["stops_upgrade"]) == ("unequal", level == "CRITICAL")
@@ -36,6 +38,6 @@ def test_many_blocks_that_drbd_has_marked_since_the_comparison_are_critical(node
 
 def test_warning_is_sent_again_when_the_comparison_finds_many_more_blocks(node: FakeNode) -> None:
     notifier = Notifier(node)
-    for blocks, levels in ((1, ["warning"]), (5000, ["critical"]), (1, []), (6000, [])):
+    for blocks, levels in ((1, ["warning"]), (50000, ["critical"]), (1, []), (60000, [])):
         record_difference(node, result(blocks))
         assert [message.split("|")[1] for message in notifier.after_a_while()] == levels

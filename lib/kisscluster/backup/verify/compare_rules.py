@@ -14,9 +14,9 @@ SECTORS = 8  # per block of 4 KiB, the unit in which DRBD marks differences
 SMALLEST, LARGEST = 1 << 13, 1 << 25  # sectors: 4 MiB, 16 GiB
 BUSY = 30.0  # seconds that one portion should take: DRBD needs 20 of them to get up to speed
 MANY = 100  # ranges; a guest's writes in flight cannot explain this many
-FEW = 32  # blocks that are only a warning; fewer than the 64 that DRBD can leave out of a resync (docs/drbd.md)
+FEW = 64  # MiB that are only a warning: a few seconds of swapping leave several
 EQUAL = "the same"  # a stored value of past/compare/VM
-NEAR = 1 << 11  # sectors: 1 MiB
+MIB = NEAR = 1 << 11  # sectors
 
 
 class Portion(NamedTuple):
@@ -157,5 +157,5 @@ def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
     if text == EQUAL:
         return []
     blocks = text.partition(" ")[0]
-    is_few = blocks.isdecimal() and int(blocks) <= FEW and marked <= 1
+    is_few = blocks.isdecimal() and int(blocks) * SECTORS <= FEW * MIB and marked <= FEW
     return [problem("unequal:few" if is_few else "unequal:blocks", name, "" if here else PEER, result=text)]

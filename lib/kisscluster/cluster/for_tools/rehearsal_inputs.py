@@ -44,6 +44,7 @@ def fingerprint(config: Config, run: RunState, unready: bool) -> str:
     inputs.append(os.path.realpath(root.path("etc/localtime")))
     # The backing device of a failed disk may have been replaced.
     files += [disk[1:] for name in failed for disk in BACKING_DISK.findall(root.read(f"etc/drbd.d/{name}.res") or "")]
+    files += ["etc/lvm/backup"] if unready else []  # vgcreate and lvcreate write there
     files += [file[1:] for file in fence_check.files(config)]
     for file in files:
         with suppress(OSError):

@@ -10,6 +10,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFile, RunFolder
 from kisscluster.base.systemd import enqueue
+from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.decide.migration.duration import Weight
 from kisscluster.cluster.observe import kernel, migration_sizes
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
@@ -31,6 +32,9 @@ def record_node(call: Call, local: LocalNode) -> None:
     card = link_speed.card_speed(local.config.peer.storage)
     if card and card != LinkRecord.parse(local.run.read(Run.LINK_SPEED)).card:
         call.write(local.run, Run.LINK_SPEED, str(LinkRecord(card)))
+    (best,) = migration_sizes.numbers(local.run.read(Run.BEST_SPEED), 1)
+    if card > best and Links.parse(local.run.read(Run.LINKS) or "").storage:  # else the route may lead over the LAN
+        call.write(local.run, Run.BEST_SPEED, str(card))
     if not local.run.has(Run.ZSTD):
         from kisscluster.hypervisor import zstd
 

@@ -55,6 +55,12 @@ def _has_only_automatic_ipv6(link: Link) -> bool:
     return bool(found) and ipv6 == found
 
 
+def _blocks_for(bridge: Link) -> float:
+    """The kernel's spanning tree blocks a new port for two forward delays, which are in hundredths of a second."""
+    settings = bridge.get("linkinfo", {}).get("info_data", {})
+    return 2 * int(settings.get("forward_delay", 0)) / 100 if settings.get("stp_state") == 1 else 0
+
+
 def judge_bridges(me: Node, used: Collection[str], links: Sequence[Link], twice: Sequence[str]) -> Iterator[Problem]:
     """`used`: the guests' bridges."""
     for card in twice:
@@ -68,6 +74,8 @@ def judge_bridges(me: Node, used: Collection[str], links: Sequence[Link], twice:
     for link in links:
         if link["ifname"] in bridges and _has_only_automatic_ipv6(link):
             yield problem("setup:reachable", me.name, bridge=link["ifname"])
+        if link["ifname"] in used and (seconds := _blocks_for(link)):
+            yield problem("setup:spanning_tree", me.name, bridge=link["ifname"], seconds=seconds)
     for name, addresses in bridges.items():
         # A further bridge may connect only guests, and one with an address of its own may be routed
         is_for_lan = me.production in addresses or not (ports or any(bridges.values()))

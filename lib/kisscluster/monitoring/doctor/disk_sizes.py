@@ -13,5 +13,5 @@ def find_bad_sizes(vms: list[Vm]) -> Iterator[Problem]:
     for vm in vms:
         for minor in sorted(minors.get(vm.name, [])):
             if is_bad_size(kernel.device_size(f"drbd{minor}")):
-                advice = 'see drbd.md, "A size to avoid"'
+                advice = 'see "A size to avoid" in /usr/share/doc/kisscluster/drbd.md'
                 yield Problem("setup", vm.name, f"/dev/drbd{minor}: {BAD_SIZE}", advice=advice)

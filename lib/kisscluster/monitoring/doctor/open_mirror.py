@@ -34,7 +34,7 @@ def find_public_secrets(me: str) -> Iterator[Problem]:
 def find_unused_secret(me: str) -> Iterator[Problem]:
     text = re.sub(r"#.*", "", "\n".join(ports.drbd_files().values()))
     if "shared-secret" in text and "cram-hmac-alg" not in text:
-        advice = 'add it on both nodes: see networks.md, "The secret of DRBD"'
+        advice = 'add it on both nodes: see "The secret of DRBD" in /usr/share/doc/kisscluster/networks.md'
         yield Problem("setup", me, "DRBD ignores its shared-secret, because cram-hmac-alg is missing", advice=advice)
 
 

@@ -1,6 +1,5 @@
 """Detect flapping: problems that recur, but never last long enough for a notification."""
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 
@@ -36,14 +35,6 @@ def cables(local: LocalNode) -> Iterator[tuple[str, int, str]]:
     for network, number in link_counters.losses({name: local.config.me._asdict()[name] for name in CABLES}).items():
         if network == "production" or not local.config.second:  # only the first node counts the storage link
             yield f"{network}.pair", number, CABLES[network]
-
-
-def restarts(call: Call) -> Iterator[tuple[str, int, str]]:
-    shown = call.runner.query("systemctl", "show", "--property=Id,NRestarts", "kc-vm@*.service")
-    for unit in shown.stdout.split("\n\n"):  # systemd prints the properties in any order
-        name, number = (re.search(rf"(?m)^{word}$", unit) for word in (r"Id=kc-vm@(.+)\.service", r"NRestarts=(\d+)"))
-        if name and number:
-            yield f"down.{name[1]}", int(number[1]), f"{name[1]} failed and was started again"
 
 
 def _keys(line: str | None) -> set[str]:
@@ -106,14 +97,14 @@ def _finding(local: LocalNode, flapping: Mapping[str, Series], moment: int) -> F
     return others._replace(text=f"{found.text}; {others.text}") if others else found
 
 
-def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]) -> dict[str, Series]:
+def count(local: LocalNode, seen: Overview, now: Mapping[str, Alarm]) -> dict[str, Series]:
     """Update all series. `now` holds the current alarms."""
     moment, series = int(clock.wall()), read_series(local)
-    counted = [*restarts(call), *cables(local)]
+    counted = list(cables(local))
     judged = seen.node.alive and not seen.node.peer.leaving  # a booting peer takes its links down and up
     for key, number, text in counted:
         old = series.get(key) or Series(number)
-        series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
+        series[key] = old.counted(number, moment, judged)._replace(text=text)
     peers = (local.run.read(Run.WRONG.peer / TOPIC) or "") if seen.node.alive else ""
     gaps = _count_gaps(local, series, _keys(peers), judged)
     series |= gaps
@@ -122,7 +113,7 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
         by_itself.add(f"facts.{local.config.me.name}")
     peer_has_loose_plug = any(text in peers for text in CABLES.values())
     for key, one in now.items():
-        if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
+        if one.level == Level.CRITICAL and one.topic not in (TOPIC, "crashed") and key not in by_itself:
             old = series.get(key, Series())
             peer_reports_it = key in _keys(peers) or (peer_has_loose_plug and topic_of(key).of_links)
             series[key] = old.counted(1, moment, old.is_flapping(moment) or not peer_reports_it)._replace(text=one.text)

@@ -21,7 +21,7 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
-from kisscluster.monitoring.notify import flapping, sent_causes
+from kisscluster.monitoring.notify import crashes, flapping, sent_causes
 from kisscluster.monitoring.notify.alarm_state import age_causes, forget, read_sent, remember, watch
 from kisscluster.monitoring.notify.alarms import alarms_of, names
 from kisscluster.monitoring.notify.due_messages import (
@@ -40,7 +40,8 @@ from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.guest_row import Place, State
 
 FAILED = Run.WRONG / "notify"
-ENDED_BY_STOP = ("backup", "both", "down", "frozen", "halted", "slowed", "unmoved", "unready")  # topics
+# Topics whose alarms end when their guest is stopped
+ENDED_BY_STOP = ("backup", "both", "crashed", "down", "frozen", "halted", "slowed", "unmoved", "unready")
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -187,13 +188,14 @@ def work(call: Call) -> int:
         return test(call, local)
     with call.locked(Lock.NOTIFY, 0):
         check_firewall(call, local)
+        crashes.record(call, local)
         config, seen, moment = local.config, look(local), int(clock.wall())
         now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
         age_causes(call, local, now, moment)
         sent = read_sent(local)
         again = repeated(now, sent, moment)
         now |= {key: sent_causes.news_first(now[key], sent[key].known(now[key])) for key in again}
-        series = flapping.count(call, local, seen, now)
+        series = flapping.count(local, seen, now)
         restless = flapping.published(local, seen.node)
         # The published line has no room for the keys of many guests
         restless[f"{flapping.TOPIC}.{config.me.name}"] |= {key for key in series if series[key].is_flapping(moment)}

@@ -22,6 +22,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag, vm_fac
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
+from kisscluster.monitoring.notify.crashes import find_crashed
 from kisscluster.monitoring.status import during_drill, failed_disk, migrations, power_supply, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
@@ -37,6 +38,7 @@ from kisscluster.monitoring.status.node_reports import (
 )
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
+from kisscluster.monitoring.status.slow_link import find_slow_link
 from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
 
@@ -57,8 +59,10 @@ class Overview(NamedTuple):
 
     @property
     def listed(self) -> list[Problem]:
-        """The lines of kc-status. A running drill comes first, because it explains the others."""
-        return sorted(without_consequences(self.problems) + self.remarks, key=lambda item: item.key != "drill:running")
+        """The lines of kc-status. A running drill explains the others, and a standby ends after a disk's repair."""
+        found = without_consequences(self.problems) + self.remarks
+        last = ("standby:on", "unfit:standby") if any(item.topic in ("disk", "resync") for item in found) else ()
+        return sorted(found, key=lambda item: (item.key != "drill:running", item.key in last))
 
     @property
     def links(self) -> dict[str, str]:
@@ -109,7 +113,7 @@ def look(local: LocalNode) -> Overview:
     if same_mac := find_same_mac(local, node):
         found = same_mac + [item for item in found if item.key != "production:down"]
     found += find_differences(Pair(local, node, vms, absent))
-    found += find_hung(local, node)
+    found += find_hung(local, node) + find_slow_link(local, node) + find_crashed(local, node)
     if not node.alive:
         found += find_failing(local, node)
     found += not_yet + find_unsaved_pair(local) + find_unrestored(local)

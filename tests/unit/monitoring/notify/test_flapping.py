@@ -8,7 +8,6 @@ import pytest
 
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call
-from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.monitoring.notify import flapping, link_counters
@@ -22,21 +21,16 @@ HEALTHY = node()
 
 
 class Watcher:
-    """A node with the counters of systemd and the kernel, which a test raises. A counter at 0 is not recorded."""
+    """A node with the kernel's counter of carrier losses, which a test raises. A counter at 0 is not recorded."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.local, self.restarts, self.losses = local_node(folder), 1, 1
+        self.local, self.losses = local_node(folder), 1
         self.call = Call("kc-notify", Namespace(run_dir="", config="", dry_run=False, verbose=False, timeout=1.0))
-        monkeypatch.setattr(self.call.runner, "query", self.systemctl)
         monkeypatch.setattr(link_counters, "losses", lambda _: {"storage": self.losses})
-
-    def systemctl(self, *_: str) -> Completed:
-        units = f"Id=kc-vm@db.service\nNRestarts=0\n\nNRestarts={self.restarts}\nId=kc-vm@web1.service\n"
-        return Completed(0, units, "")
 
     def run(self, *alarms: Alarm, facts: NodeFacts = HEALTHY) -> str:
         """One run of kc-notify. Returns the problem that it publishes."""
-        series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.keys[0]: one for one in alarms})
+        series = flapping.count(self.local, mock.Mock(node=facts), {one.keys[0]: one for one in alarms})
         flapping.publish(self.call, self.local, series)
         return self.local.run.read(Run.WRONG / "restless") or ""
 
@@ -44,14 +38,6 @@ class Watcher:
 @pytest.fixture
 def watcher(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Watcher:
     return Watcher(tmp_path, monkeypatch)
-
-
-def test_guest_that_crashes_five_times_is_reported_as_flapping(watcher: Watcher) -> None:
-    for _ in range(THRESHOLD):
-        assert watcher.run() == ""
-        watcher.restarts += 1
-    found = watcher.run()
-    assert "web1 failed and was started again: 5 times since " in found and "db" not in found
 
 
 def test_carrier_losses_count_as_flapping_only_from_the_first_check_on(watcher: Watcher) -> None:
@@ -80,7 +66,9 @@ def test_alarm_that_comes_and_goes_counts_as_flapping_only_if_it_is_critical(
 
 def test_fault_with_an_open_alarm_is_published_as_flapping_but_not_sent_again(watcher: Watcher) -> None:
     watcher.run()
-    watcher.restarts += THRESHOLD
+    for _ in range(THRESHOLD):
+        watcher.run(Alarm.of("down.web1", Level.CRITICAL, "not running"))
+        watcher.run()
     sent = {"down.web1": Sent(1, 0, 1, 1, (), Level.CRITICAL, "not running")}
     assert watcher.run()
     restless = flapping.published(watcher.local, HEALTHY)
@@ -117,6 +105,6 @@ def test_peers_report_explains_gaps_in_the_pings_but_no_stalls(watcher: Watcher)
 
 def test_gaps_do_not_hide_another_flapping_fault(watcher: Watcher) -> None:
     watcher.run()
-    watcher.restarts += THRESHOLD
+    watcher.losses += THRESHOLD
     watcher.local.run.write(Run.GAPS, "ping=5:6")
-    assert "restart kc-heartbeat; web1 failed and was started again: 5 times" in watcher.run()
+    assert "restart kc-heartbeat; the storage cable lost its signal: 5 times" in watcher.run()

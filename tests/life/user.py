@@ -44,6 +44,7 @@ class User(Judge):
         # By store: the site at its last good night, and whenever it may have been saved since
         self.saved: dict[str, list[dict[Guest, Seen]]] = {}
         self.burnt, self.installed = 0, self.now
+        self.was_ahead = False  # a clock; kc-restore(8) then takes the lost pair for one that still saves
 
     # Guests
 
@@ -298,6 +299,7 @@ class User(Judge):
     def wrong_clock(self, days: str) -> None:
         self.faults.add("clock")
         self.clock_error = timedelta(days=int(days))
+        self.was_ahead |= int(days) > 0
 
     def fill_store(self) -> None:
         if "full" not in self.faults:
@@ -422,7 +424,7 @@ class User(Judge):
 
     def _restore_all(self, pair: Machines, *store: str, files: Sequence[str] = ()) -> Result:
         """Where several pairs have used the store, the user knows the right one. `files`: those of the lost pair."""
-        is_alone = len(self.writers[self.store] - {pair}) == 1
+        is_alone = len(self.writers[self.store] - {pair}) == 1 and not self.was_ahead
         done = self.type("kc-restore", "--all", "--yes", *store, pair=pair)
         offered = re.findall(r"(?m)^(?:kc-restore:)? +(kc-restore --all .*?)  # ", done.text)
         self.expect(not (offered and is_alone), "a pair stays one pair", "the store seems to have several pairs")

@@ -24,6 +24,8 @@ from kisscluster.base.definition_yaml import only_values, read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state_names import Lock
+from kisscluster.cluster.decide.drbd_config import absent_volumes
+from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.block_filters import Disk
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
@@ -41,7 +43,8 @@ def definition(
     if skipped != vm.backup_skip:
         why = skip_mistake(vm.backup_skip, [disk.number for disk in every])
         backup.call.warn(f"{vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
-    places = [{disk.number: disk for disk in every}.get(number) for number in range(every[-1].number + 1)]
+    last = max([every[-1].number, *absent_volumes(kernel.resource_file(vm.name))])
+    places = [{disk.number: disk for disk in every}.get(number) for number in range(last + 1)]
     # `import` fills the disks in their order, so it ends at a skipped one
     files = {"import": [image(disk, target) if disk else ABSENT for disk in places[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}

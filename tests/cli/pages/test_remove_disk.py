@@ -81,6 +81,14 @@ def test_guest_without_its_middle_disk_is_listed_backed_up_and_restored(pair: Ma
     assert disks(pair, "mail2") == kept and disks(pair, "mail3") == kept | {1: "guest disk 1"}
 
 
+def test_backup_keeps_the_place_of_an_absent_last_disk(pair: Machines) -> None:
+    run(pair, "kc-vm-stop mail")
+    pair.define("mail", **{**PLAIN, "node": "node1", "disks": ["1M", "1M", "absent"]})
+    run(pair, "kc-configure")
+    run(pair, f"kc-restore --yes {json.loads(run(pair, 'kc-backup --json mail'))['backup']} --as mail2")
+    assert yaml.safe_load((pair.folder / "vm/mail2.yml").read_text())["disks"][2:] == ["absent"]
+
+
 def test_archive_from_before_the_removal_is_restored_without_that_disk(pair: Machines) -> None:
     [backup] = (pair.base / "store").glob("mail_*")
     archive = pair.base / "mail.tar"

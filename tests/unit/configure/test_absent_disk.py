@@ -106,7 +106,7 @@ def test_size_in_that_place_gives_a_zeroed_disk_once_the_old_volume_is_gone(pair
 def test_refusal_names_the_way_to_get_the_old_disk_back(pair, mail):
     remove(pair)
     pair.define("mail", disks=THREE)
-    file = pair.refusal().partition("delete /var/lib/kisscluster/")[2].removesuffix(" on both nodes")
+    file = pair.refusal().partition("rm /var/lib/kisscluster/")[2].partition(";")[0]
     for node in pair.nodes:
         (node.state / file).unlink()
     pair.apply()
@@ -122,17 +122,30 @@ def test_interrupted_removal_can_be_taken_back(pair, mail):
     pair.before_change = die
     assert pair.run().errors and volumes(pair) == [[0, 2], [0, 1, 2]]
     pair.before_change = lambda node, what: None
+    assert "wait for its peer" in pair.run(nodes=["node1"]).notes[0]
     pair.define("mail", disks=THREE)
     pair.apply()
     assert volumes(pair) == [[0, 1, 2]] * 2 and pair.holds(MIDDLE, mail[1])
     assert all((node.state / "words/unfinished/mail").read_text().startswith("no") for node in pair.nodes)
 
 
-def test_last_disk_can_be_left_out_once_it_is_removed(pair, mail):
+def test_last_place_stays_in_the_list_and_does_not_change_under_a_running_guest(pair, mail):
     pair.define("mail", disks=["1M", "1M", "Absent"])
     pair.apply()
     pair.define("mail", disks=["1M", "1M"])
-    assert not pair.apply() and volumes(pair) == [[0, 1]] * 2
+    assert pair.refusal().endswith("as in [20G, absent, 100G]") and volumes(pair) == [[0, 1]] * 2
+    pair.node1.start("mail")
+    pair.define("mail", disks=["1M", "1M", "absent", "absent"])
+    assert "kc-vm-stop mail" in pair.refusal()
+
+
+def test_disk_of_cloud_init_is_removed(pair):
+    image = pair.image("first")
+    pair.define("new", disks=["1M", "1M"], **{"import": [image, {"cloud_init": {"ssh_keys": []}}]})
+    pair.apply()
+    pair.define("new", disks=["1M", "absent"])
+    assert pair.apply() == ["new: disk 1 removed"] and volumes(pair, "new") == [[0], [0]]
+    assert pair.holds("/dev/vg0/new", image)
 
 
 def test_disk_is_removed_together_with_a_rename(pair, mail):

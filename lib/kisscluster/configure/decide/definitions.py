@@ -185,7 +185,7 @@ class Definition:
         if 0 in self.absent_disks:
             yield self.wrong("disks", "the first disk cannot be removed: expected its size")
         elif not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not are_disks(sizes):
-            yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
+            yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks; absent removes one")
         elif not unused.issubset(self.absent_disks):
             yield self.wrong("import", "expected absent only in the place of an absent disk")
         elif len(images) > len(sizes):

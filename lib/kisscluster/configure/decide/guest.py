@@ -90,17 +90,19 @@ class Guest:
 
     @cached_property
     def absent_disks(self) -> list[int]:
-        """Their numbers. At the end of the list, a disk that was removed may be left out."""
-        if self.definition.absent:
-            return []
-        left_out = (disk.number for disk in self.record.disks if disk.number not in self.definition.sizes)
-        return sorted({*self.definition.absent_disks, *left_out})
+        return [] if self.definition.absent else self.definition.absent_disks
 
     @cached_property
     def dropped(self) -> list[int]:
         """The absent disks that a node's resource still has."""
         resources = list(filter(None, map(self.resource, self.nodes)))
         return [number for number in self.absent_disks if any(found.has(number) for found in resources)]
+
+    @property
+    def changes_places(self) -> bool:
+        """Even an absent disk that never had a volume can have a controller in QEMU."""
+        resources = filter(None, map(self.resource, self.nodes))
+        return bool(self.dropped) or any(absent_volumes(found.text) != self.absent_disks for found in resources)
 
     def was_removed(self, volume: Volume) -> bool:
         return any(removal_key(volume.path) in node.register for node in self.nodes)
@@ -175,7 +177,7 @@ class Guest:
         """A node that is alone creates nothing, and cannot know whether a new guest has all its data."""
         if not is_alone(self.nodes):
             return False
-        if not self.resource(self.nodes[0]) or self.dropped:
+        if not self.resource(self.nodes[0]) or self.changes_places or self.name in self.nodes[0].held:
             return True
         empty = any(self.is_empty(self.nodes[0], volume) for volume in self.volumes)
         may_lack_data = bool(self.definition.copies) or self.half_filled or empty
@@ -245,5 +247,4 @@ class Guest:
         }
         for away in node.storage.keys() - thin.keys():
             thin[away] = resource_text.thin_volumes(name, found, away) if found else []
-        absent = absent_volumes(found.text) if found and is_alone(self.nodes) else self.absent_disks
-        return resource_text.text(self.name, self.record.port, self.volumes, node.storage, thin, absent)
+        return resource_text.text(self.name, self.record.port, self.volumes, node.storage, thin, self.absent_disks)

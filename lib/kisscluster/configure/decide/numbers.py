@@ -11,7 +11,7 @@ from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import NUMBERS
 from kisscluster.cluster.decide.drbd_config import absent_volumes
 from kisscluster.configure.decide.definitions import Definition, Error
-from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume, removal_key
+from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 HEAD = "# Written by kisscluster.pair.plan: the DRBD ports and minors of the VMs. Commit it; change nothing in it.\n"
@@ -188,12 +188,11 @@ class Ledger:
     def dropped_disks(self) -> Iterator[Error]:
         """Only the administrator knows whether a disk without a resource is gone."""
         for one in self.present:
-            disks = self.records[one.name].disks if one.name in self.records else []
-            kept = [disk for disk in disks if not any(removal_key(disk.path) in node.register for node in self.nodes)]
-            if kept and len(one.values["disks"]) <= kept[-1].number:
-                why = f"key disks: the guest has {kept[-1].number + 1} disks, which are known by their place: "
+            places = len(self.records[one.name].entry()["disks"]) if one.name in self.records else 0
+            if len(one.values["disks"]) < places:
+                why = f"key disks: the guest has {places} disks, which are known by their place: "
                 why += "to remove one, write absent in its place, as in [20G, absent, 100G]"
-                if not any(found.volume(kept[-1].number) for found in self.found(one.name)):
+                if not any(found.volume(places - 1) or absent_volumes(found.text) for found in self.found(one.name)):
                     why += f"; if they were never created, or removed with an earlier {one.name}, "
                     why += f"delete the entry of {one.name} in {NUMBERS}"
                 yield one.error(why, "disks")

@@ -84,7 +84,7 @@ def _of_snapshot(guest: Guest) -> Iterator[Error]:
                 yield definition.wrong("was", why, guest.old_name)
             elif guest.blank:
                 yield definition.wrong(_key(guest.blank[0]), why)
-            elif guest.dropped or any(grow(guest, node)):
+            elif guest.changes_places or any(grow(guest, node)):
                 yield definition.wrong("disks", why)
 
 
@@ -125,9 +125,9 @@ def _of_old_disks(guest: Guest) -> Iterator[Error]:
         is_in_use = any(found.volume(volume.number) for found in resources)
         if not is_in_use and not all(guest.is_empty(node, volume) for node in guest.nodes):
             why = f"disk {volume.number} was removed, and its volume still has the old data. "
-            why += f"For a new, empty disk, first {how_to_delete(guest, volume)}. To get the old disk back, "
             file = f"/var/lib/kisscluster/{Var.REGISTER / removal_key(volume.path)}"
-            yield guest.definition.wrong("disks", f"{why}delete {file} on both nodes")
+            why += f"To get it back, type on both nodes before the next run: rm {file}; "
+            yield guest.definition.wrong("disks", f"{why}for an empty disk instead, {how_to_delete(guest, volume)}")
 
 
 def _of_sectors(guest: Guest) -> list[Error]:
@@ -234,7 +234,7 @@ def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
     definition, found = guest.definition, guest.resource(node)
     # `sizes` has the kernel's volumes; a hand-written file may already list more
     gains = found and len(found.sizes or found.volumes) < len(guest.volumes)
-    if guest.name in node.running and (gains or guest.dropped):
+    if guest.name in node.running and (gains or guest.changes_places):
         yield definition.wrong("disks", _stop_first(guest.name, node))
     if guest.dropped and Flags.UNFINISHED / guest.name in node.flags and guest.name not in node.held:
         yield definition.wrong("disks", "a disk cannot be removed while a restore or rollback is unfinished")

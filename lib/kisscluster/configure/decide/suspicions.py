@@ -39,7 +39,8 @@ def _removed_disks(guest: Guest) -> Iterator[str]:
         disks = [node.disks[volume.path] for node in guest.nodes if volume.path in node.disks]
         if disks and (volume.number in guest.dropped or all(disk.tagged for disk in disks)):
             why = f"the absent disk {volume.number} keeps its data and its space"
-            yield guest.definition.error(f"{why}: to delete it, {how_to_delete(guest, volume)}").line
+            when = " once it is removed" if volume.number in guest.dropped else ""  # this may be only a check
+            yield guest.definition.error(f"{why}: to delete it{when}, {how_to_delete(guest, volume)}").line
 
 
 def _other_pool(guest: Guest) -> Iterator[str]:
@@ -47,7 +48,8 @@ def _other_pool(guest: Guest) -> Iterator[str]:
     definition, pools = guest.definition, sorted({pool_of(volume.path) for volume in guest.volumes})
     is_default = definition.values["pool"] == POOL and guest.by_hand
     if guest.exists and pool_of(definition.path(0)) not in pools and not is_default:
-        why = f"existing disks stay in {', '.join(pools)}, and only new ones go there: to move them, see {MOVE}"
+        why = f"existing disks stay in {', '.join(pools)}, and only new ones go there. To move them, "
+        why += f"keep their pool, and add the new disk to it: see {MOVE}"
         yield definition.at_source(definition.wrong("pool", why)).line
 
 

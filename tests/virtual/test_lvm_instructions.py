@@ -54,7 +54,7 @@ def test_manuals_commands_for_a_new_disk_create_volumes_as_large_as_the_peers(pa
     typed = [line for step in BY_HAND["A disk"] for line in step.lines if re.search(r"\b(vg|lv)create\b", line)]
     assert len(typed) == 2
     for line in typed:
-        pair.run("node2", line.replace("/dev/sdb", "/dev/vdb"), 2 * TIMEOUT)
+        pair.run("node2", line.replace("/dev/disk/by-id/NEW_DISK", "/dev/vdb"), 2 * TIMEOUT)
     first, second = pair.both("lvs --noheadings --units b --options lv_name,lv_size vg0", TIMEOUT)
     assert first == second and first.split()[::2] == ["web1", "web1.1"]
 

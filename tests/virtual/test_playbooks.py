@@ -119,7 +119,7 @@ def test_replaced_disk_is_mirrored_again(
                 play_vms(control, definitions)
             else:
                 for vm in guests_for(line, node):
-                    typed = line.replace("web1", vm).replace("/dev/sdb", "/dev/vdb")
+                    typed = line.replace("web1", vm).replace("/dev/disk/by-id/NEW_DISK", "/dev/vdb")
                     pair.run(node, typed, timeout=10 * PATIENCE)
     control.wait_until_healthy(4 * PATIENCE)
     assert pair.run(node, "drbdadm dstate all").stdout.split() == ["UpToDate/UpToDate"] * len(HOMES)

@@ -72,7 +72,7 @@ MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "{back}, and nothing is lost; or{caution} continue without it, and lose {loss}")
 CRASHED = "journalctl -u kc-vm@{vm} -n 20", "find the cause, also in the guest's own log"
-MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
+MEND = "kc-compare --mend {vm}", "first rule out a failing disk: the command trusts the copy that is in use"
 BLIND = "until this is fixed, this node starts no guest, and cannot see whether those of the peer run"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
@@ -229,8 +229,9 @@ ALARMS = {
         "before you reset {node} or switch it off, read `hung` in /usr/share/doc/kisscluster/trouble.md"),
     "slow:disk": Row(WARNING, "{node}'s disk {disks} needs seconds for a request, which slows guests on both nodes",
         "journalctl -k -p warning", "check that disk and its controller"),
-    "slow:link": Row(WARNING, "the storage link has slowed to {speed} Mbit/s, from {best}", "", "replace its cable: "
-        "guests write slowly, and a migration may become a restart", own=True),
+    "slow:link": Row(WARNING, "the storage link has slowed to {speed} Mbit/s, from {best}",
+        "grep -s . /sys/class/net/*/speed",
+        "replace its cable: guests write slowly, and a migration may become a restart"),
     "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
         "kc-standby off", "check that disk and its controller: until you type the command, {node} gets no guests back",
         topic=Topic(group="peer")),
@@ -379,7 +380,8 @@ ALARMS = {
         APPEARS + "; for a new disk, type vgcreate and then kc-configure: see /usr/share/doc/kisscluster/replace.md",
         "group", topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk serves many guests
     "disk:no_volume": Row(CRITICAL, "its disk is missing: its volume does not exist, or is not active",
-        "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}", "", "volume"),
+        "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}",
+        "first try `vgchange -ay`", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),
     "disk:answers": Row(CRITICAL, "its disk has failed, and answers again", ADJUST, "", "attach"),
 
@@ -443,9 +445,9 @@ ALARMS = {
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
-    "crashed:once": Row(WARNING, "it crashed and was started again: {times} at {time}, on {node}", *CRASHED,
+    "crashed:once": Row(WARNING, "it crashed and was started again: {times}at {time}, on {node}", *CRASHED,
         topic=Topic(staged=True), stops_upgrade=False),
-    "crashed:often": Row(CRITICAL, "it keeps crashing: {times} at {time}, on {node}", *CRASHED),
+    "crashed:often": Row(CRITICAL, "it keeps crashing: {times}at {time}, on {node}", *CRASHED),
     "unfinished:interrupted": Row(CRITICAL, "not running: a restore or rollback was interrupted", "{command}",
         "run it again", topic=Topic(of_guests=True)),
     "unfinished:removal": Row(CRITICAL, "not running: the removal of a disk is not finished", "kc-configure"),

@@ -57,7 +57,7 @@ def test_status_offers_only_the_next_step_for_setting_up_a_new_disk(node: FakeNo
     assert shown().endswith(f"not active [disk]\n    cd {definitions} && git checkout $(git log -1 --diff-filter=AMT "
                            "--format=%h -- vm/web1.yml) -- vm/web1.yml && kc-configure\n")
     (definitions / "vm/web1.yml").write_text("memory: 64\n")
-    assert shown() == "its disk is missing: its volume does not exist, or is not active [disk]\n    kc-configure\n"
+    assert shown() == "its disk is missing: its volume does not exist, or is not active; first try `vgchange -ay` [disk]\n    kc-configure\n"
     disk.touch()
     node.answer("drbdadm", "get-gi", "exit 1")
     assert shown() == "its disk was never initialised [disk]\n    drbdadm create-md web1 && kc-adjust -v web1\n"

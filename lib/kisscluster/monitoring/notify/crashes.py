@@ -49,6 +49,6 @@ def find_crashed(local: LocalNode, node: NodeFacts) -> list[Problem]:
             series = Series.parse(local.run.read(folder / name))
             if series and abs(now - series.last) < SHOWN:
                 key = "crashed:often" if series.is_flapping(now) else "crashed:once"
-                times = "once" if series.seen == 1 else f"{series.seen} times, last"
+                times = f"{series.seen} times, last " if series.seen > 1 else ""
                 out.append(problem(key, name, there, node=where, times=times, time=clock.format_time(series.last)))
     return out

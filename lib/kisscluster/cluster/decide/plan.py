@@ -118,7 +118,8 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
         out.append(Action(Verb.STARTED, vm.name, "it was started on the peer"))
     if vm.me.running and mine is not None and not mine.primary:
         out.append(Action(Verb.IDLE, vm.name, "nothing runs on a secondary disk"))
-    start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind == Promotion.CLAIM
+    # Also once the peer has yielded: without the claim, it takes that back before a slow kc-promote has run
+    start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind in (Promotion.CLAIM, Promotion.GO_ALONE)
     needs_claim = vm.frozen or vm.rewriting or vm.handler or start_needs_claim
     if vm.me.claim and not needs_claim:
         out.append(Action(Verb.DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))

@@ -62,6 +62,7 @@ def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
     (node(), vm(f.FROZEN, running=True, drbd_age=7, handler=True), []),
     (node(), vm(claim=True, at_home=False), ["drop claim"]),
     (node(), vm(f.APART, claim=True, pending=True), ["ask"]),
+    (node(), vm(f.APART, copy(f.APART, yields=True), claim=True), ["start"]),
     (node(), vm(f.PRIMARY, running=True, pending=True), ["drop pending"]),
     (node(), vm(f.PRIMARY, copy(f.PRIMARY, running=True), at_home=False, running=True), ["stop"]),
     (node(), vm(f.PRIMARY, copy(f.PRIMARY, running=True), running=True), []),

@@ -74,7 +74,8 @@ NEW_ADDRESSES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"),
 def type_line(pair: ContainerPair, node: str, line: str) -> None:
     """Type a line, once for each guest if it asks for that. After `reboot`, wait until the node is back."""
     if line == "poweroff":
-        return shut_down(pair, node)
+        shut_down(pair, node)
+        return
     for vm in VMS if EACH_GUEST in line else ("",):
         boots = pair.boots(node)
         typed = line.replace("web1", vm or "web1").replace("enp3s0", "stor")

@@ -72,6 +72,7 @@ def notification(world: World) -> Message:
     """A message about anything else reports the state of the guests."""
     world.machines["node1"].run.write("local/wrong/space", "/var is nearly full")
     with (mock.patch.object(kc_notify, "send") as send, mock.patch.object(kc_notify, "check_firewall"),
+          mock.patch.object(kc_notify.crashes, "record"),
           mock.patch.object(flapping, "count", return_value={}), mock.patch.object(due_messages, "MIN_DURATION", 0)):
         ask(world, kc_notify.main)
     return next(message for message in send.call_args.args[2] if message.cause.topic == "space")

@@ -381,7 +381,7 @@ ALARMS = {
         "group", topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk serves many guests
     "disk:no_volume": Row(CRITICAL, "its disk is missing: its volume does not exist, or is not active",
         "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}",
-        "first try `vgchange -ay`", "volume"),
+        "if lvs lists it, type `vgchange -ay`", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),
     "disk:answers": Row(CRITICAL, "its disk has failed, and answers again", ADJUST, "", "attach"),
 

@@ -51,11 +51,15 @@ class Completed(NamedTuple):
         # drbdadm quotes the command line of a drbdsetup that has failed
         return cause_first(re.sub(r"(?<=--shared-secret=)[^\s']+", "...", text))
 
+    @property
+    def timed_out(self) -> bool:
+        return self.status == Exit.TIMEOUT
+
     def checked(self, what: str, on_timeout: Exit = Exit.UNAVAILABLE) -> str:
         """The output of a program that has succeeded. Otherwise raises a Failure that begins with `what`."""
         if self.status:
             why = self.message or f"exit status {self.status}"
-            raise Failure(on_timeout if self.status == Exit.TIMEOUT else Exit.UNAVAILABLE, f"{what}: {why}")
+            raise Failure(on_timeout if self.timed_out else Exit.UNAVAILABLE, f"{what}: {why}")
         return self.stdout
 
 

@@ -34,7 +34,7 @@ def test_problem_and_its_recovery_are_each_notified_once(notifier: Notifier) -> 
     head, subject, text, *more = message.splitlines()
     commands = [f"journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}" for vm in ("web1", "web2")]
     assert head == f"wrong|critical|web1 web2|{'#'.join(commands)}"
-    assert subject == "demo: critical: web1, web2: not running"
+    assert subject == "demo: critical: web1, web2: not running: its QEMU failed again and again on node1"
     assert text == "web1, web2: not running: its QEMU failed again and again on node1"
     assert {f"    {command}" for command in commands} <= set(more) and "Sent by: node1, of the pair demo" in more
     assert notifier.after_a_while() == [], "already notified"

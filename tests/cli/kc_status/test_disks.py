@@ -47,17 +47,19 @@ def test_status_offers_only_the_next_step_for_setting_up_a_new_disk(node: FakeNo
         (found,) = re.findall(r"^! web1: (?!not running)(.*\n(?:    .*\n)*)", node.call("kc-status").stdout, re.M)
         return str(found).removeprefix("could not start on node1: ")
 
-    advice = "it is attached by itself once you unlock or connect it; for a new disk, see /usr/share/doc/kisscluster"
+    advice = "it is attached by itself once you unlock or connect it; for a new disk, type vgcreate and then "
+    advice += "kc-configure: see /usr/share/doc/kisscluster"
     assert shown() == f"its disk is missing: there is no {disk}; {advice}/replace.md [disk]\n    lsblk --fs; vgs\n"
     disk.parent.mkdir()
     assert "--size $(ssh node2 blockdev " in shown()
     definitions = node.etc / "definitions"
     (definitions / "vm").mkdir(parents=True)
     (definitions / "numbers.yml").write_text("web1: {}\n")
-    assert shown().endswith(f"not active [disk]\n    cd {definitions} && git checkout $(git log -1 --diff-filter=AMT "
+    assert shown().endswith(f"-ay` [disk]\n    cd {definitions} && git checkout $(git log -1 --diff-filter=AMT "
                            "--format=%h -- vm/web1.yml) -- vm/web1.yml && kc-configure\n")
     (definitions / "vm/web1.yml").write_text("memory: 64\n")
-    assert shown() == "its disk is missing: its volume does not exist, or is not active; first try `vgchange -ay` [disk]\n    kc-configure\n"
+    assert shown() == ("its disk is missing: its volume does not exist, or is not active; "
+                       "if lvs lists it, type `vgchange -ay` [disk]\n    kc-configure\n")
     disk.touch()
     node.answer("drbdadm", "get-gi", "exit 1")
     assert shown() == "its disk was never initialised [disk]\n    drbdadm create-md web1 && kc-adjust -v web1\n"
@@ -108,5 +110,5 @@ def test_status_offers_no_command_if_connected_copies_start_no_resync(node: Fake
     """kc-adjust changes nothing there. A reconnect could end the alarm while the copies differ."""
     make_healthy(node)
     node.drbd("web1", PRIMARY.replace("UpToDate/UpToDate", "UpToDate/Inconsistent"))
-    advice = "and no resync starts; do not reconnect them: see /usr/share/doc/kisscluster/trouble.md [apart]\n"
+    advice = "no resync starts; do not reconnect them: see `apart` in /usr/share/doc/kisscluster/trouble.md [apart]\n"
     assert node.call("kc-status").stdout.endswith(advice)

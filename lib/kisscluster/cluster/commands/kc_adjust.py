@@ -84,7 +84,7 @@ def adjust(call: Call, name: str, may_connect: bool, is_primary: bool = False) -
     """After a timeout a secondary stays disconnected, and the next tick tries again. A guest cannot wait for that."""
     if (ended := cut_resync.begin_anew(call, name)).status:
         call.error(f"{name}: not attached: the check for a cut resync failed: {ended.status}: {ended.message}")
-        connect_only(call, name, may_connect and (is_primary or ended.status != Exit.TIMEOUT))
+        connect_only(call, name, may_connect and (is_primary or not ended.timed_out))
     elif (ended := drbd.adjust(call.runner, name) if may_connect else attach_only(call, name)).status:
         call.error(f"{name}: drbdadm {'adjust' if may_connect else 'attach'}: {ended.status}: {ended.message}")
         connect_only(call, name, may_connect and is_primary and ended.status in drbd.TIMED_OUT)

@@ -33,7 +33,8 @@ def record_node(call: Call, local: LocalNode) -> None:
     if card and card != LinkRecord.parse(local.run.read(Run.LINK_SPEED)).card:
         call.write(local.run, Run.LINK_SPEED, str(LinkRecord(card)))
     (best,) = migration_sizes.numbers(local.run.read(Run.BEST_SPEED), 1)
-    if card > best and Links.parse(local.run.read(Run.LINKS) or "").storage:  # else the route may lead over the LAN
+    links = Links.parse(local.run.read(Run.LINKS) or "")
+    if card > best and links and links.storage:  # else the route may lead over the LAN
         call.write(local.run, Run.BEST_SPEED, str(card))
     if not local.run.has(Run.ZSTD):
         from kisscluster.hypervisor import zstd

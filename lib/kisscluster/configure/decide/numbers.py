@@ -11,7 +11,7 @@ from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import NUMBERS
 from kisscluster.cluster.decide.drbd_config import absent_volumes
 from kisscluster.configure.decide.definitions import Definition, Error
-from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume
+from kisscluster.configure.decide.facts import Node, Numbers, Request, Resource, Volume
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 HEAD = "# Written by kisscluster.pair.plan: the DRBD ports and minors of the VMs. Commit it; change nothing in it.\n"
@@ -79,7 +79,7 @@ class Ledger:
         self.present = [one for one in chosen.values() if not one.absent]
         self.old_names: dict[str, str] = {}  # by new name, until the rename is complete
 
-    def found(self, name: str) -> list[Numbers]:
+    def found(self, name: str) -> list[Resource]:
         """The resources of that name on the nodes."""
         return [node.resources[name] for node in self.nodes if name in node.resources]
 

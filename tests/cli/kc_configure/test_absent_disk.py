@@ -14,6 +14,11 @@ MIDDLE = "/dev/vg0/mail.1"
 
 
 @pytest.fixture
+def pair(tmp_path) -> Pair:
+    return Pair(tmp_path)
+
+
+@pytest.fixture
 def mail(pair: Pair) -> list[str]:
     """Its images."""
     images = [pair.image(name) for name in ("first", "second", "third")]

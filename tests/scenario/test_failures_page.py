@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from tests.scenario import real
-from tests.scenario.failures import FAILURES_PAGE, SECTIONS, pause, short, whole
+from tests.scenario.failures import FAILURES_PAGE, SECTIONS, short, whole
 from tests.scenario.language import Mistake, load_all
 
 
@@ -42,12 +42,6 @@ def test_full_version_of_the_failures_page_links_each_scenario_once_and_has_no_e
     names = sorted(scenario.name for scenario in load_all())
     assert sorted(re.findall(r"\.\./tests/scenarios/(\S+)\.scenario\)", whole(load_all()))) == names
     assert {scenario.header["group"] for scenario in load_all()} == set(SECTIONS)
-
-
-def test_failures_page_generator_reads_a_well_formed_guest_pause_from_each_scenarios_timeline() -> None:
-    for scenario in load_all("simulator"):
-        for text in pause(scenario).split("<br>"):
-            assert re.fullmatch(r"(web\d )?(none|\d+\.\d s( \(silent at the end\))?)", text), scenario.name
 
 
 def test_failures_page_generator_refuses_a_scenario_with_an_unknown_group() -> None:

@@ -22,7 +22,8 @@ def test_status_reports_disks_whose_sector_size_differs_between_the_nodes(pair: 
     for vm in guests:
         pair.two.sectors(vm, 4096)
     [(text, _)] = pair.problems("sectors")
-    assert text.startswith(f"the disks of {', '.join(guests)} have sectors of 512 bytes on node1, and of 4096 on node2")
+    assert text.startswith("the disks have sectors of 512 bytes on node1, and of 4096 on node2")
+    assert f"copies of {', '.join(guests)} can differ" in text
 
 
 def test_missing_volume_is_not_reported_as_a_different_sector_size(pair: MachinePair) -> None:

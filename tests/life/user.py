@@ -384,6 +384,8 @@ class User(Judge):
                 guest.names.append(own[-1].name.partition("_")[0])
         self.commits = {self.pair.git("rev-parse", "HEAD"): self.named()}
         self.saved = {self.store: [*saved, after]}
+        for name, guest in self.named().items():  # the new pair's default may be higher, and be lowered later
+            guest.may_be_held |= self._stated_wish(name) != guest.wish
 
     # Parts of steps
 

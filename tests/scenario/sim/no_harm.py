@@ -97,7 +97,10 @@ class NoHarm:
 
     def booted(self, machine: Machine, vm: str) -> None:
         twin = self._twin(machine, vm)
-        if twin and twin.status != "inmigrate" and vm not in self.ordered and not self._seemed_dead(machine.peer):
+        disk = self.world.mirrors[vm].sides[machine.name].drbd()
+        was_overtaken = disk and disk.waiting and self._seemed_dead(machine.name)  # it cannot even read its boot sector
+        is_excused = vm in self.ordered or self._seemed_dead(machine.peer) or was_overtaken
+        if twin and twin.status != "inmigrate" and not is_excused:
             self._violated(f"{vm} boots on {machine.name}, though its memory is on a node that answers")
         self.boots[vm] = self.world.now
         if not any(stopped(each, vm) for each in self.world.machines.values() if each.on):

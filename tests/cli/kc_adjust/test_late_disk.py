@@ -69,3 +69,13 @@ def test_guest_on_a_failed_disk_reaches_the_peer_after_a_timeout(node, verb):
     node.answer("drbdadm", verb, "exit 124")
     node.call("kc-adjust", "web1")
     assert changes(node)[-1] == "connect"
+
+
+def test_missing_disk_starts_mdadms_timer_for_each_raid_that_waits_for_a_member(booted):
+    arrays = ("md0", "clean", "1.2"), ("md126", "inactive", "external:imsm"), ("md127", "inactive", "1.2")
+    for name, state, kind in arrays:
+        put(booted.base / f"root/sys/block/{name}/md/array_state", state)
+        put(booted.base / f"root/sys/block/{name}/md/metadata_version", kind)
+    booted.call("kc-adjust", "web1")
+    assert [line for line in booted.called() if "mdadm" in line] == [
+        "systemctl --no-block start mdadm-last-resort@md127.timer"]

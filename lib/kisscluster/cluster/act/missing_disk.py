@@ -5,9 +5,10 @@ from contextlib import suppress
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Run
+from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.decide.facts import OVERDUE
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe import kernel, software_raid
 
 PATIENCE = 120.0  # seconds for which a guest waits for the disk at home; mdadm alone waits 30 for a lost member
 
@@ -19,6 +20,12 @@ def _value(before: str | None) -> str:
     return before if before.isdecimal() and clock.boottime() - int(before) < PATIENCE else OVERDUE
 
 
+def _start_raid_timers(call: Call) -> None:
+    """mdadm's timer starts an array without its lost member. udev leaves it out for one that the initramfs has seen."""
+    if arrays := software_raid.unstarted():
+        enqueue(call.runner, "start", [f"mdadm-last-resort@{name}.timer" for name in arrays])
+
+
 def awaits_disk(call: Call, name: str) -> bool:
     """For a resource that is down. One that still has its devices has failed in use, and connects without a disk."""
     disks = [] if kernel.is_created(name) else drbd.backing_disks(call.runner, name)
@@ -27,6 +34,7 @@ def awaits_disk(call: Call, name: str) -> bool:
     if missing:
         report = call.error if before is None else call.refuse  # the journal gets it once, not at every tick
         report(f"{name}: its disk {missing[0]} is missing: it is attached once it appears")
+        _start_raid_timers(call)
     elif before is not None:
         call.log(f"{name}: its disk has appeared")
     with suppress(OSError):  # a full /run must not keep a disk from being attached

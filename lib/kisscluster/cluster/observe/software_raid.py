@@ -42,6 +42,14 @@ def _is_complete(folder: str) -> bool:
     return runs and text_of(f"{folder}/degraded").strip() in ("", "0")  # a RAID 0 has no such file
 
 
+def unstarted() -> list[str]:
+    """The arrays that wait for a further member."""
+    block = State(system_path("/sys/block"))
+    arrays = {name: block.path(f"{name}/md") for name in block.names(".") if name.startswith("md")}
+    inactive = [name for name, folder in arrays.items() if text_of(f"{folder}/array_state").strip() == "inactive"]
+    return [name for name in inactive if not _is_complete(arrays[name])]
+
+
 def find_fault() -> Finding:
     """The worst fault. Its text has no progress, or it would change with every tick.
 

@@ -1,13 +1,15 @@
 """kc-demote: make a guest's disk secondary. This succeeds only when no process holds the disk open."""
 
 import argparse
+from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.exits import Exit
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import demote
+from kisscluster.cluster.act.markers import set_ahead
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
@@ -27,6 +29,15 @@ def is_orphan(call: Call) -> bool:
     return orphan(decide(node), node, facts)
 
 
+def mark_confirmed_writes(call: Call, name: str) -> None:
+    """A frozen disk confirms its waiting writes when a rebooted peer calls, and connects only at the next attempt."""
+    disk = kernel.read().get(name)
+    is_frozen_alone = disk is not None and disk.waiting and (disk.disk, disk.peer_disk) == ("UpToDate", "DUnknown")
+    if is_frozen_alone and any(previous for _, previous in drbd.identifiers(call.runner, name)):
+        with suppress(Failure, OSError):  # the disk must become secondary all the same
+            set_ahead(call, load_node(call), name)
+
+
 def work(call: Call) -> int:
     name = checked_vm_name(call.options.vm)
     end = clock.monotonic() + call.timeout
@@ -35,6 +46,7 @@ def work(call: Call) -> int:
             call.refuse(f"{name}: not demoted: its disk is not an unused primary")
             call.answer(vm=name, demoted=False)
             return Exit.NO
+        mark_confirmed_writes(call, name)
         ended = demote(call, name, end)
         is_down = ended.status == drbd.NOT_UP and name not in kernel.read()
         if ended.status and not is_down:

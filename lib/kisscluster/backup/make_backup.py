@@ -44,7 +44,8 @@ def definition(
         why = skip_mistake(vm.backup_skip, [disk.number for disk in every])
         backup.call.warn(f"{vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
     last = max([every[-1].number, *absent_volumes(kernel.resource_file(vm.name))])
-    places = [{disk.number: disk for disk in every}.get(number) for number in range(last + 1)]
+    by_number = {disk.number: disk for disk in every}
+    places = [by_number.get(number) for number in range(last + 1)]
     # `import` fills the disks in their order, so it ends at a skipped one
     files = {"import": [image(disk, target) if disk else ABSENT for disk in places[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}

@@ -22,8 +22,7 @@ def _value(before: str | None) -> str:
 
 def _start_raid_timers(call: Call) -> None:
     """mdadm's timer starts an array without its lost member. udev leaves it out for one that the initramfs has seen."""
-    if arrays := software_raid.unstarted():
-        enqueue(call.runner, "start", [f"mdadm-last-resort@{name}.timer" for name in arrays])
+    enqueue(call.runner, "start", [f"mdadm-last-resort@{name}.timer" for name in software_raid.unstarted()])
 
 
 def awaits_disk(call: Call, name: str) -> bool:

@@ -42,10 +42,15 @@ def _is_complete(folder: str) -> bool:
     return runs and text_of(f"{folder}/degraded").strip() in ("", "0")  # a RAID 0 has no such file
 
 
+def _arrays() -> dict[str, str]:
+    """The folder of each array in sysfs, by its name."""
+    block = State(system_path("/sys/block"))
+    return {name: block.path(f"{name}/md") for name in block.names(".") if name.startswith("md")}
+
+
 def unstarted() -> list[str]:
     """The arrays that wait for a further member."""
-    block = State(system_path("/sys/block"))
-    arrays = {name: block.path(f"{name}/md") for name in block.names(".") if name.startswith("md")}
+    arrays = _arrays()
     inactive = [name for name, folder in arrays.items() if text_of(f"{folder}/array_state").strip() == "inactive"]
     return [name for name in inactive if not _is_complete(arrays[name])]
 
@@ -56,9 +61,8 @@ def find_fault() -> Finding:
     Reading /proc/mdstat hangs while a disk of an array does (docs/dev/platform.md, "Software RAID"). So it is left out
     when sysfs shows that all arrays are complete.
     """
-    block = State(system_path("/sys/block"))
-    arrays = [block.path(f"{name}/md") for name in block.names(".") if name.startswith("md")]
-    if arrays and all(map(_is_complete, arrays)):
+    arrays = _arrays()
+    if arrays and all(map(_is_complete, arrays.values())):
         return Finding()
     found = parse(text_of(system_path("/proc/mdstat")))
     if found.degraded:

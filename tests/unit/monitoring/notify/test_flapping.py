@@ -1,5 +1,6 @@
 """Short faults that recur become one problem. tests/scenario/test_notifications.py has the notifications."""
 
+import os
 from argparse import Namespace
 from pathlib import Path
 from unittest import mock
@@ -53,6 +54,16 @@ def test_carrier_losses_while_the_peer_is_dead_or_shutting_down_are_not_counted_
     watcher.run()
     watcher.losses += THRESHOLD
     assert watcher.run(facts=facts) == "" == watcher.run()
+
+
+def test_carrier_losses_of_a_reboot_between_two_checks_are_not_counted_as_flapping(watcher: Watcher) -> None:
+    watcher.run()
+    watcher.losses += THRESHOLD
+    watcher.local.run.write(Run.PEER_BOOT, "new")
+    assert watcher.run() == ""
+    os.utime(watcher.local.run.path(Run.PEER_BOOT), (0, 0))
+    watcher.losses += THRESHOLD
+    assert "the storage cable lost its signal: 5 times" in watcher.run()
 
 
 @pytest.mark.parametrize(("level", "flaps"), [(Level.CRITICAL, True), (Level.WARNING, False)])

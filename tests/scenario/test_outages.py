@@ -93,6 +93,12 @@ def test_each_printed_way_out_brings_each_guest_back(base, steps):
 
 
 @pytest.mark.hours
+def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
+    """Both faults are repaired, kc-resolve shows the copies, and one is kept."""
+    assert searched(8, [(0, "hang disk node1 web2"), (4, "hang node2")]) == ("", ["ended"])
+
+
+@pytest.mark.hours
 def test_administrator_objects_to_a_command_that_names_no_next_step(monkeypatch):
     monkeypatch.setattr(outages, "report_outages", lambda *_: None)
     assert "nothing names a next step" in searched(UNLIKE, BREAKER)[0]

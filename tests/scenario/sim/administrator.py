@@ -63,7 +63,8 @@ class Administrator:
         if not ways:
             return self._stuck("nothing names a next step")
         lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
-        if len(self.taken) >= (STEPS + 1 if lacks_memory else STEPS):
+        has_compared = any(re.fullmatch(r"kc-resolve( \w+)?", way.command) for way in self.taken)  # it only shows
+        if len(self.taken) >= STEPS + lacks_memory + has_compared:
             return self._stuck("a guest is still out after three steps")
         ends = [end for way in {str(way): way for way in ways}.values() if (end := apart(partial(self._take, way)))]
         return max(ends, key=lambda end: end.is_unsafe, default=None)

@@ -16,7 +16,7 @@ LONG_FOLDERS = {TESTS / name for name in (
     "container", "lab", "life", "net", "plugins", "runner", "stock", "virtual",
     "cli/kc_backup", "cli/kc_prove", "cli/kc_restore", "cli/kc_snapshot", "cli/pages",  # most start a real QEMU
 )}
-MARKS = ("by_name", "rare", "hours", "long")  # of several, the first counts
+MARKS = ("rare", "hours", "long")  # of several, the first counts
 DESELECTED = pytest.StashKey[int]()
 
 

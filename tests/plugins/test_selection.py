@@ -21,18 +21,15 @@ def test_hours(): pass
 @pytest.mark.hours
 @pytest.mark.rare
 def test_rare(): pass
-@pytest.mark.rare
-@pytest.mark.by_name
-def test_by_name(): pass
 """
 
 
 @pytest.mark.parametrize(("words", "selected"), [
     ([], "short"), (["tests/container"], "container"),
-    (["tests/unit/test_it.py"], "short long hours rare by_name"),
+    (["tests/unit/test_it.py"], "short long hours rare"),
     (["tests/virtual/test_it.py::test_virtual"], "virtual"), (["-m", targets.LONG], "container long"),
     (["-m", worlds.MARKS["worlds"]], "hours"), (["-m", worlds.MARKS["rare"]], "rare virtual"),
-    (["-m", ""], "container short long hours rare by_name virtual"),
+    (["-m", ""], "container short long hours rare virtual"),
 ])
 def test_pytest_selects_slow_tests_only_by_name_or_by_mark(tmp_path: Path, words: list[str], selected: str) -> None:
     toy_checkout.create(tmp_path)

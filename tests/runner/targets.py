@@ -6,7 +6,7 @@ from collections import defaultdict
 
 from tests.runner.part import Lane, Part, collect, name_of
 
-LONG = "long and not hours and not rare and not by_name"
+LONG = "long and not hours and not rare"
 PAIRS = ("container", "virtual")  # a file in these folders has a pair of its own, unless it shares one
 SHARING = [f"tests/container/test_{name}.py"
            for name in ("admin_commands", "host_faults", "network_lock", "pair_faults")]

@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.lab import build
 from tests.runner import part, result
 
-MARKS = {"worlds": "hours and not rare and not by_name", "rare": "rare and not by_name"}
+MARKS = {"worlds": "hours and not rare", "rare": "rare"}
 # For PART=NAME. A file belongs to the first one whose pattern it matches.
 NAMED = {
     "scenarios": r"/test_scenarios\.py",

@@ -60,19 +60,6 @@ def play(pair: ContainerPair, definitions: Path, tmp_path: Path) -> Callable[[],
 
 
 @pytest.mark.hours
-def test_guest_with_uefi_and_tpm_is_imported_backed_up_and_migrated(
-        pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
-    """The steps of the next test that need only one boot."""
-    pair.run("node1", "kc-vm-stop web1 && kc-vm-stop web2", timeout=60)  # they would only cost processor time
-    (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
-    play()
-    serial.wait("has 3$", "node1")
-    assert serial.wait("^tpm 2", "node1")
-    back_up_while_writing(pair, serial)
-    migrate_and_check(pair, serial)
-
-
-@pytest.mark.rare
 def test_imported_guest_keeps_its_data_through_rename_backup_migration_failover_and_restore(
         pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
     (definitions / "vm/shop.yml").write_text(from_proxmox(pair))

@@ -35,17 +35,27 @@ def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine
         pair.close()
 
 
-@pytest.fixture
-def definitions(control: ControlMachine) -> Path:
-    """Definitions of three guests whose first disks are imported from an image."""
+@pytest.fixture(scope="module")
+def installed(control: ControlMachine) -> str:
+    """The output of the first installation."""
+    output = play(control, "--diff")
+    control.wait_until_healthy(2 * PATIENCE)
+    return output
+
+
+@pytest.fixture(scope="module")
+def definitions(control: ControlMachine, installed: str) -> Path:
+    """Three guests run, whose first disks were imported from an image."""
     folder = control.top / "definitions"
-    if not folder.exists():
-        (folder / "vm").mkdir(parents=True)
-        (folder / "defaults.yml").write_text(DEFAULTS)
-        for vm in HOMES:
-            define(folder, vm)
-        for node in NODES:
-            control.give_image(node, "/root/guest.qcow2", virtual.TICKS)
+    (folder / "vm").mkdir(parents=True)
+    (folder / "defaults.yml").write_text(DEFAULTS)
+    for vm in HOMES:
+        define(folder, vm)
+    for node in NODES:
+        control.give_image(node, "/root/guest.qcow2", virtual.TICKS)
+    play_vms(control, folder)
+    for vm, node in HOMES.items():
+        control.wait_for_writes(vm, node, PATIENCE)
     return folder
 
 
@@ -76,23 +86,19 @@ def size_of(control: ControlMachine, vm: str, disk: str) -> int:
     return next(int(node["image"]["virtual-size"]) for node in nodes if node.get("node-name") == disk)
 
 
-def test_install_turns_two_bare_machines_into_a_pair(control: ControlMachine) -> None:
-    output = play(control, "--diff")
+def test_install_turns_two_bare_machines_into_a_pair(control: ControlMachine, installed: str) -> None:
     for node in NODES:
-        assert control.pair.read(node, "/etc/kisscluster/secret").strip() not in output
+        assert control.pair.read(node, "/etc/kisscluster/secret").strip() not in installed
         control.pair.run(node, "vgs vg0 && lsmod | grep -q ^drbd && ip -br address show br0 | grep -q 192.0.2.1")
-    control.wait_until_healthy(2 * PATIENCE)
 
 
+@pytest.mark.usefixtures("installed")
 def test_second_install_changes_nothing(control: ControlMachine) -> None:
     assert changed(play(control)) == [0, 0]
 
 
 def test_three_guests_imported_by_the_playbook_boot_and_a_second_run_changes_nothing(
         control: ControlMachine, definitions: Path) -> None:
-    play_vms(control, definitions)
-    for vm, node in HOMES.items():
-        control.wait_for_writes(vm, node, PATIENCE)
     assert changed(play_vms(control, definitions)) == [0, 0]
     control.wait_until_healthy(2 * PATIENCE)
 
@@ -139,6 +145,8 @@ def test_disk_grows_while_its_guest_runs(control: ControlMachine, definitions: P
     assert changed(play_vms(control, definitions)) == [0, 0]
 
 
+@pytest.mark.hours
+@pytest.mark.usefixtures("definitions")
 def test_upgrade_reboots_both_nodes_without_restarting_a_guest(control: ControlMachine) -> None:
     pair, before = control.pair, [control.pair.boots(node) for node in NODES]
     control.wait_until_healthy(2 * PATIENCE)

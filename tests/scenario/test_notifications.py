@@ -24,6 +24,7 @@ from tests.scenario.sim.world import World
 pytestmark = pytest.mark.long
 
 SETTINGS = {"settle": "10", "failback_after": "60"}
+TEXT_MESSAGE = 160  # characters
 
 
 def variant(*values: str):
@@ -113,6 +114,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     alive = [node for node in NODES if not subject.startswith(f"{node} is dead")]
     assert senders(wrong, "wrong") == alive
     assert all(re.search(rf": (critical|warning): {subject}$", one.subject) for one in wrong)
+    assert all(len(one.subject) <= TEXT_MESSAGE for one in wrong + well)
     assert senders(well, "well") == ([] if end.startswith("power off") else alive)
     assert len({one.key for one in wrong + well}) == 1
     assert all(len(line) < WIDTH + 2 for one in wrong + well for line in one.text.splitlines())

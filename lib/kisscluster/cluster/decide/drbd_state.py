@@ -25,7 +25,9 @@ class Drbd(NamedTuple):
     disk: str
     peer_disk: str
     frozen: bool
-    parts: "tuple[Drbd, ...]" = ()  # of several volumes; a state file, and so the peer's report, lacks them
+    # Of several volumes; a state file, and so the peer's report, lacks them.
+    # Only the name is quoted: NamedTuple compiles a quoted type, and the first compile() slows each command's start.
+    parts: tuple["Drbd", ...] = ()
 
     @classmethod
     @lru_cache(maxsize=4096)  # the same few lines are parsed for every guest twice a second

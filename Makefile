@@ -76,8 +76,8 @@ cuts: deps-lab       ## cut the power of virtual nodes CUTS=60 times, by SEED=NU
 demo:               ## cut the power of a node, and watch its guest boot on the peer
 	@tests/demo/run
 
-bench: deps-lab      ## measure failover time and resource use
-	$(module) tests.bench
+bench: deps-lab      ## before a release: measure the README's figures. PART=NAME measures others
+	$(module) tests.bench $(PART)
 
 # builds from a copy, so that the checkout stays clean, and with Debian's Python even if a venv is active
 deb:         ## build the Debian package in build/deb; kisscluster.deb is always the last one built

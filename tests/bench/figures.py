@@ -9,12 +9,20 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from kisscluster.cluster.for_tools import rehearsal_inputs
-from tests.bench import backup_cost, configure_cost, guest_latency, migration_time, pacemaker_comparison
+from tests.bench import (
+    backup_cost,
+    configure_cost,
+    counted_failover,
+    guest_latency,
+    migration_time,
+    pacemaker_comparison,
+)
 from tests.bench.command_cost import GUESTS, doctor
 from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
@@ -28,8 +36,6 @@ from tests.lab.setup import kisscluster_conf
 from tests.net.heartbeat_pair import HeartbeatPair
 
 DEADTIME = 3.0
-# Seconds under tcg, where a program's start takes seconds
-EMULATED_FAILOVER, EMULATED_MOVES = 55, {pacemaker_comparison.LAN_LOST: 80, pacemaker_comparison.PAUSE: 10}
 COMMANDS = {
     "kc-quorum": [], "kc-failover": ["-n"], "kc-promote": ["-n", "web1"], "kc-demote": ["-n", "web1"],
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
@@ -43,6 +49,8 @@ IDLE_LIMITS = {2: 3.0, 500: 13.0}  # guests, and percent of one processor
 PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss, stall": 6.9, "hang": 4.0,
              pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, pacemaker_comparison.PAUSE: 0.5}
 SPREAD, PAUSE_SPREAD = 1.4, 0.5  # seconds by which single runs may differ
+COUNTED = {1: 4.3, 10: 16.2}  # its second table: guests, and seconds until the last is back
+COUNTED_SPREAD = 0.5  # seconds; the power fails at any moment between two heartbeats
 RESIDENT = 30  # MiB of the daemons
 IDLE_CROWD = 3.5  # percent of one processor, with ten guests and systemd's work
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
@@ -222,12 +230,11 @@ def pauses() -> Iterator[Figure]:
     yield Figure("pause with 4 GiB in use", sum(large) / sum(small), 1.5, "times 128 MiB", remark)
 
 
-def virtual() -> Iterator[Figure]:
-    """The same on the real kernel, with real DRBD, under tcg."""
-    from tests.bench.virtual_failover import power_losses
-
-    for victim, seconds in power_losses():
-        yield Figure(f"virtual pair, power loss of {victim}", seconds, EMULATED_FAILOVER * slow(), "s")
+def counted(count: int) -> Iterator[Figure]:
+    """A power loss on the kernel's DRBD, until the last guest is back. The clock ignores this machine's speed."""
+    ours, theirs = counted_failover.ours(count), counted_failover.theirs(count)
+    remark = f"{ours.last / theirs.last:.2f} times Pacemaker\n KISScluster: {ours}\n   Pacemaker: {theirs}"
+    yield Figure(f"counted clock, power loss, guest {count}", ours.last, COUNTED[count] + COUNTED_SPREAD, "s", remark)
 
 
 def resyncs() -> Iterator[Figure]:
@@ -273,7 +280,7 @@ def resync_speeds() -> Iterator[Figure]:
 
 def others() -> Iterator[Figure]:
     """Beside Pacemaker. The limits guard our published figures, and do not depend on Pacemaker's."""
-    for name, ours, theirs, unit in pacemaker_comparison.beside(False):
+    for name, ours, theirs, unit in pacemaker_comparison.beside():
         if name == pacemaker_comparison.IDLE:
             limit = IDLE_CROWD * slow()
         elif name == pacemaker_comparison.MEMORY:
@@ -283,29 +290,23 @@ def others() -> Iterator[Figure]:
         yield Figure(f"container pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
 
-def virtual_others() -> Iterator[Figure]:
-    """The same on the real kernel, under tcg."""
-    for name, ours, theirs, unit in pacemaker_comparison.beside(True):
-        if name == pacemaker_comparison.MEMORY:
-            limit: float = RESIDENT
-        else:
-            limit = EMULATED_MOVES.get(name, EMULATED_FAILOVER) * slow()
-        yield Figure(f"virtual pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
-
-
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
     "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,
-    "others": others, "virtual": virtual, "virtual-others": virtual_others}
+    "others": others, "counted": partial(counted, 1), "counted-ten": partial(counted, 10)}
+RELEASE = ("commands", "others", "counted")  # these guard the README's figures
 
 
 def main() -> int:
-    """Run the parts named on the command line, or all. Exit with 1, and list them, if figures exceed their limits."""
-    over = []
-    for name in sys.argv[1:] or PARTS:
+    """Run the named parts, or those of a release. Exit with 1, and list them, if figures exceed their limits."""
+    names, over = sys.argv[1:] or RELEASE, []
+    if unknown := [name for name in names if name not in PARTS]:
+        print(f"{unknown[0]} is no part of the benchmark: choose from {' '.join(PARTS)}", file=sys.stderr)
+        return 2
+    for name in names:
         for figure in PARTS[name]():
             within = figure.measured <= figure.limit
             line = f"{figure.name:40} {figure.measured:8.2f} {figure.unit:3} limit {figure.limit:g}"

@@ -1,4 +1,4 @@
-"""The same faults with Pacemaker and corosync, on the same nodes, with the same guest.
+"""The same faults with Pacemaker and corosync, on the same containers, with the same guest.
 
 Pacemaker runs without fencing, and its guest has a plain disk. That is faster and less safe than a real setup.
 corosync keeps its default timeouts.
@@ -8,22 +8,21 @@ from __future__ import annotations
 
 import statistics
 import time
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, closing
 from functools import partial
 
 from tests.bench.container_failover import crowd, crowded, power_loss_seconds
 from tests.bench.processor_time import idle_share
-from tests.bench.virtual_failover import BEFORE
-from tests.lab import container, healthy_pair, package, setup, virtual
+from tests.lab import container, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, VMS, Dot, Pair, longest_pause, wait
 
 PACKAGES = "corosync crmsh netbase pacemaker pacemaker-cli-utils resource-agents".split()
 VM, HOME, OTHER = "web1", "node1", "node2"
 CROWD, TEN_GUESTS, IDLE = 10, "power loss, ten guests", "idle processor time, ten guests"
-RUNS = 3  # on containers; the median counts
-SOON = 300.0  # seconds; an emulated machine takes minutes for what others do in one
+RUNS = 3  # the median counts
+SOON = 300.0  # seconds
 COROSYNC = """\
 totem {{
   version: 2
@@ -53,7 +52,7 @@ UNIT = """\
 Type=exec
 RuntimeDirectory=kisscluster/vm/{vm}
 ExecStart=/usr/bin/qemu-system-x86_64 -accel {accel} -m 32 -nodefaults -display none \\
-  -drive file={disk},format=raw,if=ide \\
+  {drives} \\
   -chardev socket,id=serial,path=/run/kisscluster/vm/{vm}/serial,server=on,wait=off -serial chardev:serial
 """
 RESOURCES = f"""\
@@ -99,18 +98,24 @@ OURS, THEIRS = f"kc-migrate --no-wait {VM}", f"crm_resource --move --resource {V
 Fresh = Callable[[], AbstractContextManager[Pair]]  # a healthy pair with its guest at home
 
 
-def start_pacemaker(disks: dict[str, str], accel: str, pair: Pair) -> None:
-    """Set up Pacemaker on two bare nodes, and wait until the guests run at home. `disks`: of each guest."""
+def start_daemons(pair: Pair, disks: Mapping[str, Sequence[str]], accel: str, seconds: float = SOON) -> None:
+    """Set up Pacemaker on two bare nodes, with a systemd unit for each guest. `disks`: by guest."""
     members = [MEMBER.format(name=node, number=number, production=PRODUCTION[node], storage=STORAGE[node])
                for number, node in enumerate(NODES, 1)]
     for node in NODES:
         pair.write(node, "/etc/corosync/corosync.conf", COROSYNC.format(nodes="\n".join(members)))
         pair.run(node, "head -c 128 /dev/zero > /etc/corosync/authkey && chmod 400 /etc/corosync/authkey")
-        for vm, disk in disks.items():
-            pair.write(node, f"/etc/systemd/system/guest-{vm}.service", UNIT.format(vm=vm, disk=disk, accel=accel))
-        pair.run(node, "systemctl daemon-reload && systemctl restart corosync && systemctl restart pacemaker", SOON)
-    online = "crm_mon -1 | grep -q 'Online: .*node1 node2'"
-    wait(lambda: not pair.run(HOME, online, check=False).returncode, SOON, "both nodes are online", 0.5)
+        for vm, paths in disks.items():
+            drives = " ".join(f"-drive file={path},format=raw,if=ide" for path in paths)
+            pair.write(node, f"/etc/systemd/system/guest-{vm}.service", UNIT.format(vm=vm, drives=drives, accel=accel))
+        pair.run(node, "systemctl daemon-reload && systemctl restart corosync pacemaker", seconds)
+    online = "until crm_mon -1 | grep -q 'Online: .*node1 node2'; do sleep 1; done"
+    pair.run(HOME, online, seconds)
+
+
+def start_pacemaker(disks: dict[str, str], pair: Pair) -> None:
+    """Wait until the guests run at home. `disks`: of each guest."""
+    start_daemons(pair, {vm: [disk] for vm, disk in disks.items()}, "tcg")
     pair.write(HOME, "/root/resources", RESOURCES + "".join(GUEST.format(vm=vm) for vm in disks))
     pair.run(HOME, "crm configure load update /root/resources", SOON)
     wait(lambda: is_idle(pair, list(disks)), SOON, "the guests run, and nothing is left to do", 0.5)
@@ -139,22 +144,6 @@ def container_pair(prepare: Callable[[Pair], None], *more: str) -> AbstractConte
         pair.close()
         raise
     return closing(pair)
-
-
-@contextmanager
-def ours() -> Iterator[Pair]:
-    """Two virtual machines, with real DRBD."""
-    with closing(healthy_pair.boot(emulated=True, volumes=1, slowed=False)) as pair:
-        time.sleep(BEFORE)
-        yield pair
-
-
-@contextmanager
-def theirs() -> Iterator[Pair]:
-    """Two virtual machines with Pacemaker."""
-    with virtual.booted_pair(None, PACKAGES) as pair:
-        start_pacemaker({VM: virtual.DISKS[VM]}, "kvm", pair)
-        yield pair
 
 
 def measured(fresh: Fresh, move: str) -> Iterator[tuple[str, float, str]]:
@@ -190,21 +179,16 @@ def resident(pair: Pair) -> float:
     return float(pair.run(OTHER, ours).stdout)
 
 
-def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]:
+def beside() -> Iterator[tuple[str, float, float, str]]:
     """Yield each figure's name, KISScluster's value, Pacemaker's value, and the unit."""
-    if on_virtual_machines:
-        ways: tuple[Fresh, Fresh] = ours, theirs
-    else:
-        alone = partial(start_pacemaker, {VM: container.DISKS[VM]}, "tcg")
-        ways = partial(container_pair, start_kisscluster), partial(container_pair, alone, *PACKAGES)
-    runs = [list(zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True))
-            for _ in range(1 if on_virtual_machines else RUNS)]
+    ours = partial(container_pair, start_kisscluster)
+    theirs = partial(container_pair, partial(start_pacemaker, {VM: container.DISKS[VM]}), *PACKAGES)
+    runs = [list(zip(list(measured(ours, OURS)), measured(theirs, THEIRS), strict=True)) for _ in range(RUNS)]
     for results in zip(*runs, strict=True):
         name, _, unit = results[0][0]
         our, their = (statistics.median(value for _, value, _ in side) for side in zip(*results, strict=True))
         yield name, our, their, unit
-    if not on_virtual_machines:
-        yield from beside_with_ten_guests()
+    yield from beside_with_ten_guests()
 
 
 def with_ten_guests(measure: Callable[[Pair], float]) -> tuple[float, float]:
@@ -212,7 +196,7 @@ def with_ten_guests(measure: Callable[[Pair], float]) -> tuple[float, float]:
         our = measure(pair)
     with crowded(CROWD):
         disks = {vm: container.DISKS[vm] for vm in VMS}
-        with container_pair(partial(start_pacemaker, disks, "tcg"), *PACKAGES) as rival:
+        with container_pair(partial(start_pacemaker, disks), *PACKAGES) as rival:
             return our, measure(rival)
 
 

@@ -24,17 +24,16 @@ def kind(emulated: bool, deb: Path | None = None) -> type[VirtualPair]:
     return VirtualPair if emulated or not uml.boots(deb or package.deb()) else uml.UmlPair
 
 
-def new(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True) -> VirtualPair:
-    """Two nodes with empty disks. `slowed`: the clocks of emulated nodes follow this machine's speed."""
+def new(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL) -> VirtualPair:
+    """Two nodes with empty disks. The clocks of emulated nodes follow this machine's speed."""
     chosen = kind(emulated, deb)
-    slower = clock_factor() if slowed and chosen is VirtualPair else 1
+    slower = clock_factor() if chosen is VirtualPair else 1
     return chosen(deb or package.deb(), slower=slower, volumes=volumes)
 
 
-def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, slowed: bool = True,
-         **settings: object) -> VirtualPair:
+def boot(deb: Path | None = None, emulated: bool = False, volumes: int = SEVERAL, **settings: object) -> VirtualPair:
     """Each guest writes at home. `settings`: further keys of kisscluster.conf."""
-    nodes = new(deb, emulated, volumes, slowed)
+    nodes = new(deb, emulated, volumes)
     try:
         virtual.prepare(nodes)
         virtual.write_config(nodes, **{**setup.SLOW, **settings})

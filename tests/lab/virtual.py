@@ -54,6 +54,7 @@ class VirtualPair:
     guests: Mapping[str, object] = setup.KVM_GUESTS
     nodes: Sequence[str] = NODES
     boot_seconds = BOOT
+    always_emulated = False  # also if this machine's KVM nests
 
     def __init__(self, deb: Path | None = None, more: Sequence[str] = (), slower: int = 1, forgets: int | None = None,
                  suite: str = SUITE, volumes: int = 1) -> None:
@@ -65,7 +66,8 @@ class VirtualPair:
         self.forgets, self.caches = forgets, dict[str, ForgettingDisks]()
         self.forgotten: Counter[str] = Counter()  # blocks, by disk
         self.base = base(more, suite)
-        self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
+        self.accel = "tcg" if self.always_emulated else accelerator(self.base)
+        self.slower, self.created = slower if self.accel == "tcg" else 1, time.monotonic()
         self.slowdown = max(1.0, speed.slowdown())
         self.volumes, self.written = volumes, min(volumes, WRITTEN)
         self.roots = {node: self._root(node, deb) for node in self.nodes}
@@ -95,7 +97,7 @@ class VirtualPair:
         return root_disk(self.base, deb)
 
     def _machine(self, node: str) -> list[str]:
-        return direct_boot(node, NODES.index(node) + 1, self.base)
+        return direct_boot(node, NODES.index(node) + 1, self.base, self.accel)
 
     def _make_disk(self, path: Path) -> None:
         with path.open("wb") as disk:

@@ -297,9 +297,9 @@ def mac(number: int, network: Network) -> str:
     return f"52:54:00:00:{NETWORK_BYTE[network]:02}:{number:02}"
 
 
-def direct_boot(name: str, number: int, base: Base) -> list[str]:
+def direct_boot(name: str, number: int, base: Base, accel: str) -> list[str]:
     """The start of QEMU's command for a node without a boot loader."""
-    return [*machine(accelerator(base)), "-kernel", str(base.kernel), "-initrd", str(base.initrd),
+    return [*machine(accel), "-kernel", str(base.kernel), "-initrd", str(base.initrd),
             "-append", CMDLINE.format(name=name, machine=number)]
 
 

@@ -102,11 +102,11 @@ def count(local: LocalNode, seen: Overview, now: Mapping[str, Alarm]) -> dict[st
     moment, series = int(clock.wall()), read_series(local)
     counted = list(cables(local))
     judged = seen.node.alive and not seen.node.peer.leaving  # a booting peer takes its links down and up
-    together = local.run.age(Run.PEER_BOOT)
-    has_booted = together is not None and together < EXPLAINED  # a whole reboot fits between two runs
+    # A whole reboot fits between two runs. The age is 0 after the clock was set back
+    peer_has_booted = 0 < (local.run.age(Run.PEER_BOOT) or 0) < EXPLAINED
     for key, number, text in counted:
-        old = series.get(key) or Series(number)
-        series[key] = old.counted(number, moment, judged and not has_booted)._replace(text=text)
+        old, is_explained = series.get(key) or Series(number), peer_has_booted and key == "storage.pair"
+        series[key] = old.counted(number, moment, judged and not is_explained)._replace(text=text)
     peers = (local.run.read(Run.WRONG.peer / TOPIC) or "") if seen.node.alive else ""
     gaps = _count_gaps(local, series, _keys(peers), judged)
     series |= gaps

@@ -1,6 +1,7 @@
 """Short faults that recur become one problem. tests/scenario/test_notifications.py has the notifications."""
 
 import os
+import time
 from argparse import Namespace
 from pathlib import Path
 from unittest import mock
@@ -56,14 +57,15 @@ def test_carrier_losses_while_the_peer_is_dead_or_shutting_down_are_not_counted_
     assert watcher.run(facts=facts) == "" == watcher.run()
 
 
-def test_carrier_losses_of_a_reboot_between_two_checks_are_not_counted_as_flapping(watcher: Watcher) -> None:
+@pytest.mark.parametrize(("age", "flaps"), [(30, False), (300, True), (-7200, True)])
+def test_carrier_losses_are_not_counted_as_flapping_just_after_the_peers_boot(
+        watcher: Watcher, age: int, flaps: bool) -> None:
+    """A negative age: the clock was set back."""
     watcher.run()
-    watcher.losses += THRESHOLD
     watcher.local.run.write(Run.PEER_BOOT, "new")
-    assert watcher.run() == ""
-    os.utime(watcher.local.run.path(Run.PEER_BOOT), (0, 0))
+    os.utime(watcher.local.run.path(Run.PEER_BOOT), (0, time.time() - age))
     watcher.losses += THRESHOLD
-    assert "the storage cable lost its signal: 5 times" in watcher.run()
+    assert ("the storage cable lost its signal: 5 times" in watcher.run()) is flaps
 
 
 @pytest.mark.parametrize(("level", "flaps"), [(Level.CRITICAL, True), (Level.WARNING, False)])

@@ -1,1 +1,1 @@
-"""make bench: measures the figures of docs/performance.md, and compares each with its limit."""
+"""The benchmarks measure the figures of docs/performance.md, and compare each with its limit."""

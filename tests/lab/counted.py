@@ -1,7 +1,7 @@
 """A virtual pair whose clocks count a nanosecond for each instruction.
 
-A node is then one processor of 1 GIPS, whatever the speed and the load of this machine. The two nodes' clocks drift
-apart, so take both ends of an interval from one node.
+A busy node is then one processor of 1 GIPS, whatever this machine's speed. An idle node's clock follows ours, slowed.
+The two nodes' clocks drift apart, so take both ends of an interval from one node.
 """
 
 from __future__ import annotations

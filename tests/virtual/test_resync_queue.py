@@ -1,4 +1,4 @@
-"""The short queue of a resync, on the kernel's DRBD. `make bench` measures its effect."""
+"""The short queue of a resync, on the kernel's DRBD. `make bench PART=latency` measures its effect."""
 
 import pytest
 

@@ -1,6 +1,7 @@
 """A person who finds a guest out of service, and does only what kc-status and the commands print.
 
 Each way out is tried in its own copy of the pair. It must bring the guest back within three steps.
+One look at the copies with kc-resolve is no step.
 """
 
 from __future__ import annotations

@@ -91,6 +91,10 @@ def switch_off(call: Call, local: LocalNode, timeout: float) -> Completed:
 
     until_silent = 2 * local.config.deadtime  # its last request still counts after it is off
     announce(timeout + until_silent)
+    links = state_files.read_links(local)  # last: reading the guests' facts can take seconds on a busy node
+    if links and links.trace:
+        announce(0.0)
+        raise Failure(Exit.NO, f"{local.config.peer.name} shows signs of life again: not fencing it")
     ended = call.runner.shell(local.config.peer.fence, "fence", timeout)
     announce(0.0 if ended.status else until_silent)
     return ended

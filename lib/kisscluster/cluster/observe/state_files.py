@@ -104,10 +104,14 @@ def failure_flags(local: LocalNode) -> tuple[FlagName, FlagName]:
     return failing.FLAGS[local.config.second], failing.FLAGS[not local.config.second]
 
 
+def read_links(local: LocalNode) -> Links | None:
+    return Links.parse(protocol_v1.links(local.run.read(Run.LINKS) or ""))
+
+
 def node_facts(local: LocalNode) -> NodeFacts:
     run, config = local.run, local.config
     why = stale(local)
-    links = Links.parse(protocol_v1.links(run.read(Run.LINKS) or ""))
+    links = read_links(local)
     if links is None:
         why = why or f"{run.path(Run.LINKS)} is missing or not readable as facts"
         links = Links(False, False, False, False, lan=LOST)

@@ -56,6 +56,18 @@ def test_vm_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: Fake
         assert process.wait(60) == 0
 
 
+def test_vm_stop_after_a_boot_waits_for_the_first_report_of_the_peer(node: FakeNode) -> None:
+    node.links(SILENT)
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"peer/boot": None})
+    with node.started("kc-vm-stop", "web1") as process:
+        until((node.run / "local/stopped/web1").exists)
+        wait_for_polls(process.pid)
+        assert process.poll() is None
+        node.links(DEAD)
+        assert process.wait(60) == 0
+
+
 @pytest.mark.needs("libraries")
 def test_stop_now_kills_a_guest_whose_normal_shutdown_is_still_waiting(node: FakeNode) -> None:
     (node.run / "vm/web1").mkdir(parents=True)

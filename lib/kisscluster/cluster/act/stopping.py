@@ -88,6 +88,21 @@ def may_still_run(node: NodeFacts, facts: VmFacts) -> bool:
     return not node.dead and (facts.may_run_there or facts.moving)
 
 
+def wait_for_first_report(call: Call, local: LocalNode, vm: Vm) -> bool:
+    """A node that has not heard its peer since the boot does not know whether the guest runs there."""
+    end = clock.monotonic() + call.timeout
+    while not (call.dry or local.run.has(Run.PEER_BOOT)):
+        node, facts = facts_of(local, vm)
+        is_away = node.missing or node.proven or node.silent_machine
+        is_unused_there = facts.me.running or facts.me.ahead or (facts.connected and not facts.peer_primary)
+        if node.alive or is_away or is_unused_there:
+            break
+        if clock.monotonic() > end:
+            return False
+        clock.sleep(CHECK_INTERVAL)
+    return True
+
+
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, facts: VmFacts, timeout: float) -> bool:
     """Stop the guest here and wait until it runs nowhere. Read `facts` before setting the flag."""
     call.progress(f"{vm.name}: waiting for its shutdown", limit=vm.stop_timeout)

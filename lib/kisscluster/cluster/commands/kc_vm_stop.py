@@ -24,6 +24,7 @@ from kisscluster.cluster.act.stopping import (
     report_power_cut,
     send_command,
     stop_duration,
+    wait_for_first_report,
     wait_until_stopped,
     warn_of_timeout,
 )
@@ -159,6 +160,11 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         set_flag(call, local, Flags.STOPPED / vm.name, True)
     if call.options.now:
         power_off(call, vm.name)
+    if not wait_for_first_report(call, local, vm):
+        peer = local.config.peer.name
+        call.refuse(f"{vm.name} may still run on {peer}, which this node has not heard yet. "
+                    f"The stop is recorded, and takes effect when {peer} answers.")
+        return Exit.TIMEOUT
     await_peer(call, local, Flags.STOPPED / vm.name, True)
     if not wait_until_stopped(call, local, vm, facts, call.timeout):
         call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")

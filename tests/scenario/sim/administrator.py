@@ -161,7 +161,8 @@ class Administrator:
     def _wait(self) -> None:
         world, began, runs = self.world, self.world.now, History(self.world)
         while runs.lasted < BACK and not world.judge.found and world.now < began + WORK:
-            if world.now > max(began, world.events[-1][0]) + PATIENCE and not world.is_at_work():
+            restarts = any(each.on and each.run.names("restart") for each in world.machines.values())
+            if world.now > max(began, world.events[-1][0]) + PATIENCE and not (world.is_at_work() or restarts):
                 return
             world.run(LOOK)
             world.truth.look()

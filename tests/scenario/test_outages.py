@@ -23,7 +23,7 @@ from tests.scenario.sim.world import World
 
 pytestmark = pytest.mark.long
 
-BOARD, UNLIKE, FENCED = 9, 10, 11  # of trial.SITES
+DATABASE, BOARD, UNLIKE, FENCED = 6, 9, 10, 11  # of trial.SITES
 BREAKER = [(0, "ping address off"), (0, "power off node1")]
 DEATH_IN_A_REBOOT = [(0, "reboot node1"), (5, "power off node2")]
 healthy = cache(trial.healthy)
@@ -210,6 +210,16 @@ def test_storage_link_that_fails_during_the_peers_reboot_is_named(pair):
     pair.play("reboot node1", 5, "unplug node1 storage", 110)
     assert "[storage]" in pair.type("node2", "kc-status")[1]
     assert {message.node for message in pair.heard if "the storage link is down" in message.subject} == set(NODES)
+
+
+@on(DATABASE)
+def test_node_that_shuts_down_sends_no_message_about_a_disk_that_it_has_left(pair):
+    """A guest's migration that ends just as the shutdown begins leaves its disk so."""
+    node1 = pair.world.machines["node1"]
+    pair.play("reboot node1", 5)
+    pair.world.clock.spawn(node1.life, lambda: node1.execute(("drbdadm", "disconnect", "web2"), 10))
+    pair.play(75)
+    assert node1.units.leaving and "web2: disk StandAlone" in pair.world.story() and not pair.heard
 
 
 @on(0)

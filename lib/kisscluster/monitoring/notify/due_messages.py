@@ -80,10 +80,11 @@ def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: flo
     return {key for key in of_links if calm < CALM and changing[key] < MAX_HOLD}
 
 
-def awaiting_boot(now: Mapping[str, Alarm], changing: Mapping[str, float]) -> set[str]:
-    """The new alarms that wait while the peer reboots. A guest that is down meanwhile has an alarm of its own."""
+def awaiting_boot(now: Mapping[str, Alarm], changing: Mapping[str, float], of_peer: bool) -> set[str]:
+    """The new alarms that wait while a node reboots. A guest that is down meanwhile has an alarm of its own."""
     recent = {key: now[key] for key in changing.keys() & now.keys() if changing[key] < BOOT_TIME}
-    return {key for key, alarm in recent.items() if alarm.topic == "peer" or alarm.problems[0].key == "apart:leaving"}
+    return {key for key, alarm in recent.items()
+            if (of_peer and alarm.topic == "peer") or alarm.problems[0].key == "apart:leaving"}
 
 
 def changed(

@@ -206,8 +206,8 @@ def work(call: Call) -> int:
             changing = [key for key in changing if not topic_of(key).configured]
         ages = watch(call, local, seen, changing, again)
         ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
-        if peer_may_boot(seen):
-            ages |= dict.fromkeys(awaiting_boot(now, ages), 0.0)
+        if (of_peer := peer_may_boot(seen)) or seen.node.me.leaving:
+            ages |= dict.fromkeys(awaiting_boot(now, ages, of_peer), 0.0)
         news = due(now, sent, ages, moment)
         found = [with_context(seen, local, message) for message in messages(news, now)]
         flapping.publish(call, local, series)

@@ -19,7 +19,7 @@ def test_the_failures_page_matches_the_scenarios() -> None:
 
 def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> None:
     marks = {case.id: case.marks[0].name for case in real.marked()}
-    rows = re.findall(r"(?m)^\| (.+?) \| (?:a model|the kernel).* \| (\d+) \|",
+    rows = re.findall(r"(?m)^\| (.+?) \| (?:a model|the kernel).* \| (?:\d+ of )?(\d+) \|",
                       FAILURES_PAGE.with_name("limits.md").read_text())
     played = Counter(marks.values())
     assert [(target.partition(",")[0], int(count)) for target, count in rows] == [

@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import closing
 
@@ -12,6 +13,7 @@ import yaml
 
 from kisscluster.base.run import Completed
 from kisscluster.configure import act
+from tests.cli.node import until
 from tests.life.commands import import_product
 from tests.life.machines import MARK_AT, MARK_SIZE, Machines
 from tests.life.user import PLAIN
@@ -43,6 +45,9 @@ def pair(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPat
 def run(pair: Machines, line: str) -> str:
     done = pair.commands.run("node1", shlex.split(line))
     assert done.status == 0, f"{line}: {done.text}"
+    if line.startswith("kc-backup"):  # the next one needs another name
+        ended = int(time.time())
+        until(lambda: int(time.time()) > ended)
     return done.stdout
 
 

@@ -27,6 +27,7 @@ PATIENCE = 45.0  # seconds without an event, after which a step has not helped
 WORK = 2000.0  # seconds for which a boot, a resync or a shutdown is awaited
 BACK = 10.0  # seconds for which the guest must write. The others start meanwhile
 LOOK = 0.5
+PEER_MUST_BE_OFF = re.compile("is off for sure|seen that it is off")
 
 
 def is_cut_off(world: World, vm: str) -> bool:
@@ -113,8 +114,7 @@ class Administrator:
 
     def _may_type(self, way: Way) -> bool:
         """The person heeds the condition that comes with a command."""
-        peer_must_be_off = re.search("is off for sure|seen that it is off", way.text)
-        if peer_must_be_off and is_awake(self.world.machines[advice.other(way.node)]):
+        if PEER_MUST_BE_OFF.search(way.text) and is_awake(self.world.machines[advice.other(way.node)]):
             return False
         return self._can_log_in(way.node) and way.command.split()[0] in PROGRAMS
 
@@ -134,7 +134,7 @@ class Administrator:
     def _type(self, way: Way) -> str:
         """Return what the command prints."""
         world, machine, command = self.world, self.world.machines[way.node], way.command
-        if "is off for sure" in way.text:
+        if PEER_MUST_BE_OFF.search(way.text):
             world.machines[machine.peer].off("is unplugged")  # it may only hang
         if "correct the error" in way.text:
             self._repair(f"rehearsal {way.node} {self.vm} passes")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.node import LOG_IN, FakeNode
+from tests.cli.node import LOG_IN, FakeNode, put
 
 
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
@@ -26,6 +26,15 @@ def test_successful_vm_start_clears_failure_flags_that_were_set_during_the_start
     with node.qemu():
         assert node.call("kc-vm-start", "web1").returncode == 0
     assert not [mark for mark in marks if mark.exists()]
+
+
+def test_vm_start_does_not_take_the_peers_old_instance_for_the_guest(node: FakeNode) -> None:
+    """The peer has just woken from a hang, and is about to reset itself."""
+    node.drbd("web1", "StandAlone Secondary/Unknown UpToDate/Outdated r")
+    node.facts({"peer/local/running/web1": ""})
+    put(node.lib / "ahead/web1", "")
+    done = node.call("kc-vm-start", "web1")
+    assert done.returncode == 75 and "is frozen, and only" in done.stderr
 
 
 def test_failed_vm_start_prints_qemus_error_message(node: FakeNode) -> None:

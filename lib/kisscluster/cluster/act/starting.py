@@ -153,6 +153,10 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
         if peer_lacks_copy(facts):
             call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
             return Exit.AGAIN
+        if facts.peer.running and facts.me.ahead and not (facts.peer.ahead or facts.connected):
+            call.error(f"{vm.name}: its instance on the peer is frozen, and only this node has the newest data: "
+                       "see kc-status")
+            return Exit.AGAIN
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)
     warn_of_memory(call, local, vm)

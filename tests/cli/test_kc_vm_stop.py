@@ -68,6 +68,16 @@ def test_vm_stop_after_a_boot_waits_for_the_first_report_of_the_peer(node: FakeN
         assert process.wait(60) == 0
 
 
+def test_vm_stop_gives_up_if_the_peer_stays_unheard_after_a_boot(node: FakeNode, monkeypatch) -> None:
+    monkeypatch.setattr(kc_vm_stop, "stop_duration", lambda _: 0.0)
+    node.links(SILENT)
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"peer/boot": None})
+    done = node.call("kc-vm-stop", "--timeout", "0.1", "web1")
+    assert (done.returncode, done.stdout) == (124, "") and "has not heard yet" in done.stderr
+    assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
+
+
 @pytest.mark.needs("libraries")
 def test_stop_now_kills_a_guest_whose_normal_shutdown_is_still_waiting(node: FakeNode) -> None:
     (node.run / "vm/web1").mkdir(parents=True)

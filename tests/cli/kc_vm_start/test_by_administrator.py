@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.node import LOG_IN, FakeNode, put
+from tests.cli.node import LOG_IN, FakeNode, put, wait_for_polls
 
 
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
@@ -35,6 +35,15 @@ def test_vm_start_does_not_take_the_peers_old_instance_for_the_guest(node: FakeN
     put(node.lib / "ahead/web1", "")
     done = node.call("kc-vm-start", "web1")
     assert done.returncode == 75 and "is frozen, and only" in done.stderr
+
+
+def test_vm_start_that_waits_for_the_peer_does_not_take_a_later_report_of_its_old_instance(node: FakeNode) -> None:
+    node.drbd("web2", "StandAlone Secondary/Unknown UpToDate/Outdated r")
+    with node.started("kc-vm-start", "web2") as process:
+        wait_for_polls(process.pid)
+        put(node.lib / "ahead/web2", "")
+        node.facts({"peer/local/running/web2": ""})
+        assert process.wait(60) == 75
 
 
 def test_failed_vm_start_prints_qemus_error_message(node: FakeNode) -> None:

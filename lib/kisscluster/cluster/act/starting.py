@@ -12,6 +12,7 @@ from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.arguments import PeerCanDoIt
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import CONFIGURE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.peer_report import is_old_instance
 from kisscluster.cluster.decide.promote import NO_GOOD_COPY, Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_first_choice, is_overwritten
@@ -66,7 +67,12 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool)
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
     while True:
-        peer = facts_of(local, vm)[1].peer
+        facts = facts_of(local, vm)[1]
+        if is_old_instance(facts):
+            call.error(f"{vm.name}: its instance on the peer is frozen, and only this node has the newest data: "
+                       "see kc-status")
+            return Exit.AGAIN
+        peer = facts.peer
         if peer.running:
             if call.dry or came_up_on_peer(call, local, vm, end - clock.monotonic()):
                 break
@@ -152,10 +158,6 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     if node.alive and is_for_peer and not facts.me.running:
         if peer_lacks_copy(facts):
             call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
-            return Exit.AGAIN
-        if facts.peer.running and facts.me.ahead and not (facts.peer.ahead or facts.connected):
-            call.error(f"{vm.name}: its instance on the peer is frozen, and only this node has the newest data: "
-                       "see kc-status")
             return Exit.AGAIN
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)

@@ -8,6 +8,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import FlagName
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.peer_report import may_run_unheard
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import agent, qemu
 
@@ -89,14 +90,9 @@ def may_still_run(node: NodeFacts, facts: VmFacts) -> bool:
 
 
 def wait_for_first_report(call: Call, local: LocalNode, vm: Vm) -> bool:
-    """A node that has not heard its peer since the boot does not know whether the guest runs there."""
+    """Before that report, a guest of the peer looks stopped. A command that promotes the disk need not wait."""
     end = clock.monotonic() + call.timeout
-    while not (call.dry or local.run.has(Run.PEER_BOOT)):
-        node, facts = facts_of(local, vm)
-        is_away = node.missing or node.proven or node.silent_machine
-        is_unused_there = facts.me.running or facts.me.ahead or (facts.connected and not facts.peer_primary)
-        if node.alive or is_away or is_unused_there:
-            break
+    while not (call.dry or local.run.has(Run.PEER_BOOT)) and may_run_unheard(*facts_of(local, vm)):
         if clock.monotonic() > end:
             return False
         clock.sleep(CHECK_INTERVAL)

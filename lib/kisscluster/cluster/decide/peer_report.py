@@ -24,6 +24,18 @@ def may_run_cut_off(node: NodeFacts, vm: VmFacts) -> bool:
     return node.dead and not node.proven and continues_alone
 
 
+def may_run_unheard(node: NodeFacts, vm: VmFacts) -> bool:
+    """For a node that has not heard its peer since the boot: nothing else shows that the guest does not run there."""
+    is_away = node.missing or node.proven or node.silent_machine
+    is_unused_there = vm.me.running or vm.me.ahead or (vm.connected and not vm.peer_primary)
+    return not (node.alive or is_away or is_unused_there)
+
+
+def is_old_instance(vm: VmFacts) -> bool:
+    """The guest that the peer reports is frozen, because this node has continued without it."""
+    return vm.peer.running and vm.me.ahead and not (vm.peer.ahead or vm.connected)
+
+
 def _cannot_run_there(node: NodeFacts, vm: VmFacts) -> bool:
     """The peer is proven off, or only this node may continue with the guest's disk."""
     if vm.connected and vm.peer_primary:

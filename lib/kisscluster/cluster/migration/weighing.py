@@ -10,12 +10,11 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFile, RunFolder
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.decide.migration.duration import Weight
 from kisscluster.cluster.observe import kernel, migration_sizes
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.migration_sizes import LinkRecord, Sample
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, read_links
 from kisscluster.hypervisor import qemu
 
 if TYPE_CHECKING:
@@ -33,7 +32,7 @@ def record_node(call: Call, local: LocalNode) -> None:
     if card and card != LinkRecord.parse(local.run.read(Run.LINK_SPEED)).card:
         call.write(local.run, Run.LINK_SPEED, str(LinkRecord(card)))
     (best,) = migration_sizes.numbers(local.run.read(Run.BEST_SPEED), 1)
-    links = Links.parse(local.run.read(Run.LINKS) or "")
+    links = read_links(local)
     if card > best and links and links.storage:  # else the route may lead over the LAN
         call.write(local.run, Run.BEST_SPEED, str(card))
     if not local.run.has(Run.ZSTD):

@@ -24,6 +24,8 @@ done; exit 1"""
 SIGNALS = {"kill": "KILL", "end": "TERM", "stop": "STOP", "continue": "CONT"}
 RUN = "/run/kisscluster"  # a file system of its own
 ADDRESSES = {"production": PRODUCTION, "storage": STORAGE}
+# kc-night fails while /run is full, and its timer would start it again only after ten minutes
+RETRY_NIGHT = "{ ! systemctl --quiet is-failed kc-night.service || systemctl --no-block start kc-night.service; }"
 
 
 def fill(where: str, room: int = 64) -> str:
@@ -229,7 +231,7 @@ class Faults:
         self.pair.run(node, fill(RUN))
 
     def _free_run(self, node: str) -> None:
-        self.pair.run(node, free(RUN))
+        self.pair.run(node, f"{free(RUN)} && {RETRY_NIGHT}")
         self.full.discard(node)
 
     def _clock(self, node: str, seconds: str) -> None:

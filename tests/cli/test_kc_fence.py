@@ -69,6 +69,19 @@ def test_peer_is_not_fenced_for_a_guest_whose_copy_is_ahead(node: FakeNode, ahea
     assert (node.base / "fenced").exists() is not ahead
 
 
+@pytest.mark.parametrize(("reserve", "frozen", "fenced"), [(500, False, True), (990, False, False), (990, True, True)])
+def test_peer_is_not_fenced_for_a_start_that_lacks_the_memory(node: FakeNode, reserve, frozen, fenced) -> None:
+    configure(node, f"touch {node.base}/fenced")
+    conf, meminfo = node.etc / "kisscluster.conf", node.base / "meminfo"
+    conf.write_text(f"reserve = {reserve}\n{conf.read_text()}")
+    meminfo.write_text("MemTotal: 1024000 kB\n")
+    if frozen:
+        node.drbd("web2", "WFConnection Primary/Unknown UpToDate/DUnknown s")
+    node.links(DEAD)
+    assert node.call("kc-fence", KC_MEMINFO=str(meminfo)).returncode == (0 if fenced else 1)
+    assert (node.base / "fenced").exists() is fenced
+
+
 @pytest.mark.parametrize(("silent", "waits", "fenced"), [(420, True, False), (901, True, True), (5, False, True)])
 def test_peer_gets_the_time_of_a_boot_while_a_shutdown_waits(node: FakeNode, silent, waits, fenced) -> None:
     configure(node, f"touch {node.base}/fenced")

@@ -117,13 +117,10 @@ def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
 
 def warn_of_memory(call: Call, local: LocalNode, vm: Vm) -> None:
     """The limit holds back only automatic starts."""
-    from kisscluster.cluster.decide.memory import least  # not for a failover
-    from kisscluster.cluster.decide.start_order import memory_refusal
-    from kisscluster.cluster.observe.capacity import node_capacity
+    from kisscluster.cluster.observe.capacity import without_memory  # not for a failover
 
-    running = local.run.names(Run.RUNNING)
-    used = sum(least(other.memory) for other in known_vms(local)[0] if other.name in running)
-    if vm.name not in running and (why := memory_refusal(least(vm.memory), used, node_capacity(local).memory)):
+    others = [other for other in known_vms(local)[0] if other.name != vm.name]
+    if why := without_memory(local, [*others, vm]).get(vm.name):
         call.warn(f"{vm.name}: starting it although {why}; the kernel may kill a guest")
 
 

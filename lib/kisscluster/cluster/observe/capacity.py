@@ -3,8 +3,8 @@
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.state_names import Flags, Run
-from kisscluster.cluster.decide.memory import for_starts
-from kisscluster.cluster.decide.start_order import Capacity, Guest
+from kisscluster.cluster.decide.memory import for_starts, least
+from kisscluster.cluster.decide.start_order import Capacity, Guest, memory_refusal
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
@@ -14,6 +14,14 @@ def node_capacity(local: LocalNode) -> Capacity:
     total = kernel.memory()
     left = for_starts(total, local.config.reserve) if total else None
     return Capacity(left, 2 * kernel.processors(), local.config.pause)
+
+
+def without_memory(local: LocalNode, vms: list[Vm]) -> dict[str, str]:
+    """Map each of these guests that does not fit beside the running ones to the reason."""
+    running, offered = set(local.run.names(Run.RUNNING)), node_capacity(local).memory
+    used = sum(least(vm.memory) for vm in vms if vm.name in running)
+    reasons = {vm.name: memory_refusal(least(vm.memory), used, offered) for vm in vms if vm.name not in running}
+    return {name: why for name, why in reasons.items() if why}
 
 
 def all_guests(local: LocalNode, vms: list[Vm]) -> list[Guest]:

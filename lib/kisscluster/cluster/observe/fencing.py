@@ -5,6 +5,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import BOOT_TIME, NodeFacts
 from kisscluster.cluster.decide.safety_rules import waits_for_proof
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.capacity import without_memory
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
@@ -20,5 +21,7 @@ def fencing_helps(local: LocalNode, node: NodeFacts, has_begun: bool = False) ->
         return False
     disks = kernel.read()
     homes = {name: "" for name, disk in disks.items() if disk.frozen}
-    homes |= {vm.name: vm.node for vm in known_vms(local)[0]}
+    vms = known_vms(local)[0]
+    too_large = without_memory(local, vms)
+    homes |= {vm.name: vm.node for vm in vms if vm.name not in too_large}
     return any(waits_for_proof(node, vm_facts(local, name, home, disks, node)) for name, home in homes.items())

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
+from kisscluster.cluster.observe.state_files import FAILOVER_OVERDUE
 from tests.container.conftest import connected, make_healthy, sample, third_guest
 from tests.container.preparation import GOOD_FILES, set_up_ssh
 from tests.container.repairs import (
@@ -136,7 +137,7 @@ def test_suggested_commands_repair_a_misconfigured_node(pair: ContainerPair, nam
     fault, before = FAULTS[name], missing_writes(pair)
     pair.run(fault.node, fault.typed)
     try:
-        pair.wait(lambda: not has_no_problem(pair), REPORT_TIME, "kc-status reports it")
+        pair.wait(lambda: not has_no_problem(pair), FAILOVER_OVERDUE + REPORT_TIME, "kc-status reports it")
         Operator(pair).until_healthy()
     finally:
         pair.run(fault.node, fault.after)

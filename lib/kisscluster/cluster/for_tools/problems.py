@@ -39,7 +39,7 @@ def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Pr
     me = node.me._replace(standby=False, leaving=False)
     peer = node.peer._replace(standby=False, leaving=node.peer.leaving and not node.alive)
     unflagged = node._replace(maintenance=False, me=me, peer=peer)
-    topics = {one.topic for one in out}
+    topics = {one.topic for one in out if one.key not in FIT_AGAIN}
     out += [one for one in _of_decision(unflagged, decide(unflagged)) if one.topic not in topics]
     if node.maintenance:
         out.append(problem("maintenance:on"))

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from kisscluster.base.alarm_catalogue import ALARMS, Level, level_of, topic_of
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.for_tools.problems import FIT_AGAIN
 
 MAX_NAMES = 10  # in one line
 
@@ -92,7 +93,7 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
         elif topic == "peer":
             about = peer
         item = item._replace(topic=topic, about=about, key=key)
-        unfit_on_purpose = topic == "unfit" and meant
+        unfit_on_purpose = key in FIT_AGAIN and meant
         new = Alarm((item,), level_of(topic, key), topic_of(topic).asked or unfit_on_purpose)
         out[_key(item)] = _merged(out.get(_key(item)), new)
     return out

@@ -57,6 +57,17 @@ def test_fault_that_prevents_the_next_failover_is_critical_and_a_lesser_one_is_a
     assert min(one.level for one in alarms_for(facts).values()) == worst
 
 
+@pytest.mark.parametrize("flag", ["standby", "leaving"])
+@pytest.mark.parametrize("maintenance", [False, True])
+def test_lost_lan_is_reported_at_once_also_for_a_node_that_hands_its_guests_over(flag: str, maintenance: bool) -> None:
+    """Some guests may still run there."""
+    here = node(f.NO_LAN, me={flag: True}, maintenance=maintenance)
+    there = node(Links(production=False), peer={flag: True, "lan": "gone"}, maintenance=maintenance)
+    for facts in here, there:
+        alarm = alarms_for(facts)["unfit.pair"]
+        assert "has no LAN" in alarm.text and alarm.level == Level.CRITICAL and not alarm.asked
+
+
 def test_consequences_of_a_dead_peer_get_no_alarm_of_their_own() -> None:
     apart = problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), "")
     assert [one.topic for one in apart] == ["apart"]

@@ -99,6 +99,12 @@ def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
 
 
 @pytest.mark.hours
+def test_shutdown_restarts_a_heartbeat_that_has_died_in_a_long_hang():
+    """Without it, the node would not learn that its frozen guest runs on the peer."""
+    assert searched(7, [(0, "reboot node1"), (15, "hang node1"), (30, "kill node1 kc-heartbeat")]) == ("", [])
+
+
+@pytest.mark.hours
 def test_administrator_objects_to_a_command_that_names_no_next_step(monkeypatch):
     monkeypatch.setattr(outages, "report_outages", lambda *_: None)
     assert "nothing names a next step" in searched(UNLIKE, BREAKER)[0]

@@ -75,10 +75,10 @@ class Wait:
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
         age = heartbeat_age(self.call)
-        if age > OLD_FAULT:
-            return False  # without kc-heartbeat not even a cancelled migration ends
         if age > HEARTBEAT_LATE:
             restart_heartbeat(self.call)
+        if age > OLD_FAULT:
+            return False  # without kc-heartbeat not even a cancelled migration ends
         if {*run.names(Run.OUTGOING), *run.names(Run.INCOMING)} - set(run.names(Run.HUNG)):
             self.doubted.clear()
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()

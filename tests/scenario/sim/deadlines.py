@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from tests.scenario.language import NODES
@@ -124,7 +125,7 @@ class Deadlines:
                 continue
             status = world.status(node)
             decision = status["decision"]
-            if decision not in ("all", "home") and not _awaits_proof(status):
+            if (decision not in ("all", "home") and not _awaits_proof(status)) or self._is_in_pause(machine, vm):
                 continue
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             peer = world.machines[machine.peer]
@@ -141,6 +142,11 @@ class Deadlines:
             if newest and (mirrored_at_home or ahead_alone or (waited and drbd.disk in GOOD)):
                 return node
         return ""
+
+    def _is_in_pause(self, machine: Machine, vm: str) -> bool:
+        """A guest of a lower order has booted there less than `pause` ago."""
+        earlier = [other for other in machine.guests if machine.vms[other].order < machine.vms[vm].order]
+        return any(self.world.now - self.world.harm.boots.get(other, -inf) < machine.config.pause for other in earlier)
 
     def _could_continue(self, vm: str) -> str:
         """The node that is ahead with every write, while the peer is off or hears it, and has no better claim."""

@@ -10,9 +10,9 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     """The cluster stops or moves a running guest only while the peer has a good copy and can run it.
 
     A guest whose disk hangs could neither shut down nor finish a migration. A LAN that is only `lost` may return in
-    a moment, so it costs no guest its snapshot.
+    a moment, so it costs no guest its snapshot. After a resync, `ahead` must go first: it would outlive the move.
     """
-    if vm.name in node.me.hung:
+    if vm.name in node.me.hung or vm.me.ahead:
         return False
     lan_may_return = node.lost_alone and not node.me.asked
     if lan_may_return and vm.me.snapshot:
@@ -80,14 +80,12 @@ def awaits_ahead(node: NodeFacts, vm: VmFacts) -> bool:
 def awaits_failover(node: NodeFacts, vm: VmFacts) -> bool:
     """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
 
-    Without our heartbeat, the peer would leave that guest to us until our machine is off. A marker `ahead` would
-    outlive this shutdown, and reset a peer that has booted the guest.
+    Without our heartbeat, the peer would leave that guest to us until our machine is off.
     """
     if not node.me.leaving or node.stale:
         return False
     stays_down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
-    disk_is_free = not vm.me.ahead and not vm.peer_primary
-    return disk_is_free and not stays_down and may_give_up(node, vm)
+    return not (vm.peer_primary or stays_down) and may_give_up(node, vm)
 
 
 def only_copy(node: NodeFacts, vm: VmFacts) -> bool:

@@ -56,8 +56,7 @@ def is_only_copy(me: Copy, peer: Copy, leaving: bool) -> bool:
     if drbd is None:
         return False
     peer_gave_up_its_copy = leaving and peer.drbd is not None and not peer.even
-    is_unused = drbd.peer_role == "Secondary" and me.even
-    soon_alone = peer_gave_up_its_copy and drbd.even and (drbd.primary or is_unused)
+    soon_alone = peer_gave_up_its_copy and drbd.even and drbd.peer_role == "Secondary" and (drbd.primary or me.even)
     return drbd.only_copy or soon_alone or peer_lost_disk(me, peer) or resync_was_cut(drbd, peer)
 
 

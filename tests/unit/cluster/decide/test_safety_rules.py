@@ -20,6 +20,7 @@ from tests.unit.facts import copy, node, vm
 
 FAILED = "Connected Secondary/Secondary Diskless/UpToDate r"
 PEER_FAILED = "Connected Secondary/Secondary UpToDate/Diskless r"
+MIGRATING = "Connected Primary/Primary UpToDate/UpToDate r"
 BROKEN = Links(storage=False, production=False, trace=False, unbroken=False)
 
 
@@ -54,6 +55,7 @@ def test_node_continues_alone_only_if_the_peer_cannot_have_newer_data(
     (node(me={"config": "a"}, peer={"config": "b"}), vm(f.PRIMARY), False),
     (node(f.SILENT), vm(f.PRIMARY), False),
     (node(), vm(f.ALONE), False),
+    (node(), vm(f.PRIMARY, ahead=True), False),
     (node(), vm("SyncSource Primary/Secondary UpToDate/Inconsistent r"), False),
 ])
 def test_node_hands_a_guest_over_only_if_the_peer_can_run_it(facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
@@ -154,6 +156,7 @@ def test_node_shutdown_disconnects_the_disks_that_the_peer_uses(
     (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN), even=True), True),
     (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN, even=True), even=True), False),
     (node(peer={"leaving": True}), vm(f.PEER_PRIMARY, copy(f.PRIMARY), even=True), False),
+    (node(peer={"leaving": True}), vm(MIGRATING, copy(MIGRATING)), False),                   # it still writes there
     (node(f.DEAD, peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), False),
     (node(), vm(None), False),
 ])

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.hours
 
 INTERRUPTIONS = 7
 PAGER = "/etc/kisscluster/notify.d/pager"
+OUTGOING = "/run/kisscluster/local/outgoing"
 MUTE_HOOKS = {"none": "", "swallows": "exit 0", "hangs": "exec sleep 600"}
 CASES = [f"{node}-{hook}" for node in NODES for hook in MUTE_HOOKS]
 # Every change counts as ten minutes old at the next run. 69: a hook has failed
@@ -67,6 +68,8 @@ def test_peer_reports_the_failed_disk_of_a_mute_node_and_its_repair(pair: Contai
     mute.expect(f"disk.{mute.guest}", "wrong")
     if case.endswith("hangs"):
         mute.expect(f"notify.{mute.name}", "wrong")
+    left = f"grep -q '^Connected Secondary/Primary' /run/kisscluster/drbd/{mute.guest} && ! test -e {OUTGOING}/*"
+    pair.wait(lambda: not pair.run(mute.name, left, check=False).returncode, 60, "the guest has left its failed disk")
     pair.fail_disk(mute.name, mute.guest, False)
     pair.run(mute.name, f"kc-adjust {mute.guest}")
     mute.expect(f"disk.{mute.guest}", "wrong", "well")

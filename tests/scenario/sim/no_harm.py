@@ -24,6 +24,7 @@ SHUTDOWN, LOST_LAN = 1500.0, 180.0  # the time for migrations
 MEMORY = 600.0  # faults within this time add up
 HELPS = 45.0  # from a fencing or a reset until a guest writes, with a fence_timeout
 ONE_REQUEST = 15.0  # presses of the power button that are closer belong together
+RETRY = 2.0  # between two fence commands of one kc-fence
 MARKED = 0.5  # from the begin of a shutdown until its marker is written
 ATTEMPTS = 3
 CAUTION = 1.5  # a migration surely fits only if it would also fit when it took so many times as long
@@ -40,6 +41,7 @@ class NoHarm:
     def __init__(self, world: World) -> None:
         self.world, self.truth = world, world.truth
         self.strict = False  # from the healthy pair on
+        self.retries: dict[str, tuple[float, float]] = {}  # node: when its first and its last fence command began
         self.boots: dict[str, float] = {}  # VM: when it last began from nothing
         self.typed: set[str] = set()  # VMs that a person has migrated
         self.ordered: set[str] = set()  # VMs that a person has stopped since their last boot
@@ -202,6 +204,11 @@ class NoHarm:
         targets = [side for side in machine.sides() if _receives_resync(side)]
         machine.before_halt = check if self.truth.resyncs.lasted > KNOWN and works(machine) else lambda: None
 
+    def fence_command_begins(self, machine: Machine, ago: float) -> None:
+        began = self.world.now - ago
+        first, last = self.retries.get(machine.name, (began, began))
+        self.retries[machine.name] = (first if began - last < self.world.pace.fencing + RETRY else began, began)
+
     def fenced(self, machine: Machine, took: float) -> None:
         """Its peer cuts its power, by a command that began `took` seconds ago and cannot be taken back."""
         if not machine.on:
@@ -212,10 +219,10 @@ class NoHarm:
             self._violated(f"{machine.name} is fenced, though it answers")
         self._must_help(machine, "fenced")
         if machine.is_booting:
-            self._must_beat_its_boot(machine, took)
+            self._must_beat_its_boot(machine, self.world.now - self.retries[machine.peer][0])
 
     def _must_beat_its_boot(self, machine: Machine, took: float) -> None:
-        """No guest is worse off than if that node had finished its boot."""
+        """No guest is worse off than if that node had finished its boot. `took` counts from the first attempt."""
         world, peer, moment = self.world, self.world.machines[machine.peer], self.world.now
         limit = machine.boot_time + HELPS
         # Exception "stays off"

@@ -305,6 +305,7 @@ class World:
 
     def fence(self, machine: Machine, command: str, called: float) -> Completed:
         """The fence command of the peer: its power is cut, unless the command cannot. `called`: on the clock."""
+        self.harm.fence_command_begins(machine, self.clock.now - called)
         self.clock.sleep(self.pace.fencing)
         board_is_off = command == "board" and not self.machines[machine.peer].on
         if command == "broken" or board_is_off:

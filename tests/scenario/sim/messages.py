@@ -18,6 +18,7 @@ class Messages:
     def __init__(self, world: World) -> None:
         self.world = world
         self.able = {node: History(world) for node in world.machines}
+        self.unseen = {vm: History(world) for vm in world.mirrors}
         self.open: dict[tuple[str, str], Received] = {}  # by sender and key: the alarms that have not ended
 
     def sent(self, message: Received) -> None:
@@ -39,10 +40,18 @@ class Messages:
             stops_services = machine.units.target_stopping and not machine.units.leaving
             is_up = is_awake(machine) and machine.units.target and not stops_services
             self.able[node].note(is_up and not machine.system_disk_hangs)
-        if any(history.lasted >= ABLE for history in self.able.values()):
-            for vm in world.mirrors:
-                if world.service.outage(vm) >= REPORTED and not self._is_reported(vm):
-                    world.violated(f"{vm} is out for three minutes, and no message has left")
+        can_send = any(history.lasted >= ABLE for history in self.able.values())
+        for vm, unseen in self.unseen.items():
+            unseen.note(self._hangs_in_its_stop(vm))
+            outage = world.service.outage(vm)
+            if can_send and outage >= REPORTED + unseen.seconds(outage) and not self._is_reported(vm):
+                world.violated(f"{vm} is out for three minutes, and no message has left")
+
+    def _hangs_in_its_stop(self, vm: str) -> bool:
+        """A node that waits for the guest's shutdown cannot tell that from a hang."""
+        # Exception "mute"
+        return any(self.world.truth.qemu_hangs[node, vm].holds and machine.units.vm[vm].state == "deactivating"
+                   for node, machine in self.world.machines.items())
 
     def _is_reported(self, vm: str) -> bool:
         """An open alarm names the guest. If the guest has only lost its network, one about the network will do.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from kisscluster.cluster.decide.operator_flags import Flag
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
@@ -313,4 +314,4 @@ def stopped(machine: Machine, vm: str) -> bool:
     """Did an administrator stop the guest, as far as this node knows?"""
     states = [machine.var.peek(f"words/stopped/{vm}"), machine.run.peek(f"local/stopped/{vm}"),
              machine.run.peek(f"peer/local/stopped/{vm}")]
-    return any((drbd or "").startswith("yes") for drbd in states)
+    return max(map(Flag.parse, states)).yes

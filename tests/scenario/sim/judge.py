@@ -148,4 +148,6 @@ class Judge:
         # another identifier than the kernel knew last means that the peer has continued
         known = state is not None and state.exposed in (0, side.peer.meta.current)
         only_kept = (vm, machine.peer) in self.kept and drbd is not None and drbd.disk in FAILED_DISK and known
+        # after a power loss, the peer cannot know whether its guest has written since this marker
+        only_kept &= not self.world.machines[machine.peer].var.has(f"takeover/{vm}")
         return ahead and not only_kept and not machine.var.has(f"ahead/{vm}")

@@ -26,6 +26,7 @@ from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUS
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, SENDING, refusal
 from kisscluster.cluster.decide.migration.stages import HANDED_OVER, REQUESTED, describe_stage
 from kisscluster.cluster.decide.quorum import Share, decide
+from kisscluster.cluster.decide.safety_rules import has_obsolete_ahead
 from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.migration.receive import Receiver
 from kisscluster.cluster.migration.restart import restart_on_peer
@@ -33,6 +34,8 @@ from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, time_to_wa
 from kisscluster.cluster.migration.send import Sender
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
+
+MARKER_TIMEOUT = 10.0  # seconds for kc-failover to remove `ahead` after a resync
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -101,6 +104,9 @@ def request_and_follow(migration: Migration) -> int:
     arrived = clock.monotonic() + DONE_TIMEOUT
     while migration.facts.peer.outgoing == LEFT and clock.monotonic() < arrived:
         migration.refresh()  # the guest has just arrived, and the peer is about to finish its part
+    settled = clock.monotonic() + MARKER_TIMEOUT
+    while has_obsolete_ahead(migration.node, migration.facts) and clock.monotonic() < settled:
+        migration.refresh()
     if why := refusal(migration.node, migration.facts) or disk_holders.refusal(migration.name):
         raise Failure(Exit.AGAIN, f"{migration.name}: {why}")
     if why := cpu_mismatch(migration.local, migration.vm):

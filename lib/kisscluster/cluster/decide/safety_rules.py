@@ -10,15 +10,20 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     """The cluster stops or moves a running guest only while the peer has a good copy and can run it.
 
     A guest whose disk hangs could neither shut down nor finish a migration. A LAN that is only `lost` may return in
-    a moment, so it costs no guest its snapshot. After a resync, `ahead` must go first: it would outlive the move.
+    a moment, so it costs no guest its snapshot.
     """
-    if vm.name in node.me.hung or vm.me.ahead:
+    if vm.name in node.me.hung or has_obsolete_ahead(node, vm):
         return False
     lan_may_return = node.lost_alone and not node.me.asked
     if lan_may_return and vm.me.snapshot:
         return False
     peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
     return peer_has_good_copy(node, vm) and peer_can_run_it and not stays_for_network(node, vm)
+
+
+def has_obsolete_ahead(node: NodeFacts, vm: VmFacts) -> bool:
+    """A resync has just ended, and its marker would outlive a move. A failing node may never be able to remove it."""
+    return vm.me.ahead and vm.me.same and not node.me.unable
 
 
 def peer_has_only_copy(node: NodeFacts, vm: VmFacts) -> bool:
@@ -80,12 +85,14 @@ def awaits_ahead(node: NodeFacts, vm: VmFacts) -> bool:
 def awaits_failover(node: NodeFacts, vm: VmFacts) -> bool:
     """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
 
-    Without our heartbeat, the peer would leave that guest to us until our machine is off.
+    Without our heartbeat, the peer would leave that guest to us until our machine is off. A marker `ahead` would
+    outlive this shutdown, and reset a peer that has booted the guest.
     """
     if not node.me.leaving or node.stale:
         return False
     stays_down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
-    return not (vm.peer_primary or stays_down) and may_give_up(node, vm)
+    disk_is_free = not vm.me.ahead and not vm.peer_primary
+    return disk_is_free and not stays_down and may_give_up(node, vm)
 
 
 def only_copy(node: NodeFacts, vm: VmFacts) -> bool:

@@ -56,6 +56,7 @@ def test_node_continues_alone_only_if_the_peer_cannot_have_newer_data(
     (node(f.SILENT), vm(f.PRIMARY), False),
     (node(), vm(f.ALONE), False),
     (node(), vm(f.PRIMARY, ahead=True), False),
+    (node(me={"unable": True}), vm(f.PRIMARY, ahead=True), True),  # /var may be read-only
     (node(), vm("SyncSource Primary/Secondary UpToDate/Inconsistent r"), False),
 ])
 def test_node_hands_a_guest_over_only_if_the_peer_can_run_it(facts: NodeFacts, guest: VmFacts, expected: bool) -> None:

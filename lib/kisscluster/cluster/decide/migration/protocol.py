@@ -10,6 +10,7 @@ from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (
+    has_obsolete_ahead,
     may_give_up,
     must_detach,
     peer_has_good_copy,
@@ -70,6 +71,8 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
 
 def _disk_refusal(node: NodeFacts, vm: VmFacts) -> str:
     drbd, differ = vm.me.drbd, "its disks are not the same on both nodes"
+    if has_obsolete_ahead(node, vm):
+        return "its resync is just ending"
     if drbd is not None and drbd.serves_peer:
         return "its disk has failed on the peer: see kc-status"
     if vm.me.disk in FAILED_DISK and node.peer_before_0_9:

@@ -229,6 +229,29 @@ def test_node_that_shuts_down_sends_no_message_about_a_disk_that_it_has_left(pai
 
 
 @on(0)
+def test_lost_lan_of_a_node_in_standby_is_an_alarm_of_its_own_with_its_own_end(pair):
+    pair.play("type node1 kc-standby on", 90, "unplug node1 production", 15)
+    assert not pair.heard, "it has the standby's age"
+    pair.play(85, "plug node1 production", 240)
+    for event in ("wrong", "well"):
+        found = [message for message in pair.heard if message.event == event]
+        assert sorted(message.node for message in found) == list(NODES)
+        assert all("has no LAN" in message.subject and "standby" not in message.subject for message in found)
+
+
+@on(0)
+def test_migration_that_is_typed_at_the_end_of_a_resync_waits_for_the_marker_to_go(pair):
+    node1 = pair.world.machines["node1"]
+    pair.play("unplug node1 storage", 10, "plug node1 storage")
+    while not pair.world.mirrors["web1"].sides["node1"].drbd().even:
+        pair.world.run(0.01)
+    assert node1.var.has("ahead/web1")
+    assert pair.type("node1", "kc-migrate web1")[0] == 0
+    pair.play(15)
+    assert pair.runs_on("node2") == {"web1"} and not node1.var.has("ahead/web1")
+
+
+@on(0)
 def test_alarm_that_a_stop_has_ended_reports_no_recovery(pair):
     pair.play("end node1 qemu web1", 70, "type node1 kc-vm-stop web1", 170)
     assert "web1 was stopped after" in pair.subjects("well") and "recovered" not in pair.subjects("well")

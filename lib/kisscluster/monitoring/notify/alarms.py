@@ -92,6 +92,8 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
             about = me
         elif topic == "peer":
             about = peer
+        elif key in FIT_AGAIN:  # a fault of that node must not inherit this reminder's age, or wait for its end
+            about = peer if node.peer.asked else me
         item = item._replace(topic=topic, about=about, key=key)
         unfit_on_purpose = key in FIT_AGAIN and meant
         new = Alarm((item,), level_of(topic, key), topic_of(topic).asked or unfit_on_purpose)

@@ -68,9 +68,10 @@ def test_vm_stop_after_a_boot_waits_for_the_first_report_of_the_peer(node: FakeN
         assert process.wait(60) == 0
 
 
-def test_vm_stop_gives_up_if_the_peer_stays_unheard_after_a_boot(node: FakeNode, monkeypatch) -> None:
+@pytest.mark.parametrize("links", [SILENT, DEAD.replace("starting=no", "starting=yes")], ids=["silent", "starting"])
+def test_vm_stop_gives_up_if_the_peer_stays_unheard_after_a_boot(node: FakeNode, monkeypatch, links: str) -> None:
     monkeypatch.setattr(kc_vm_stop, "stop_duration", lambda _: 0.0)
-    node.links(SILENT)
+    node.links(links)
     node.drbd("web1", DISCONNECTED)
     node.facts({"peer/boot": None})
     done = node.call("kc-vm-stop", "--timeout", "0.1", "web1")

@@ -26,7 +26,7 @@ def may_run_cut_off(node: NodeFacts, vm: VmFacts) -> bool:
 
 def may_run_unheard(node: NodeFacts, vm: VmFacts) -> bool:
     """For a node that has not heard its peer since the boot: nothing else shows that the guest does not run there."""
-    is_away = node.missing or node.proven or node.silent_machine
+    is_away = node.missing or node.proven or (node.silent_machine and not node.links.starting)
     is_unused_there = vm.me.running or vm.me.ahead or (vm.connected and not vm.peer_primary)
     return not (node.alive or is_away or is_unused_there)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from kisscluster.cluster.decide.operator_flags import Flag
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
@@ -314,4 +313,5 @@ def stopped(machine: Machine, vm: str) -> bool:
     """Did an administrator stop the guest, as far as this node knows?"""
     states = [machine.var.peek(f"words/stopped/{vm}"), machine.run.peek(f"local/stopped/{vm}"),
              machine.run.peek(f"peer/local/stopped/{vm}")]
-    return max(map(Flag.parse, states)).yes
+    flags = [(int(words[1]), words[0] == "yes") for state in states if len(words := (state or "").split()) > 1]
+    return max(flags, default=(0, False))[1]

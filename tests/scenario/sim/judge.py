@@ -148,6 +148,7 @@ class Judge:
         # another identifier than the kernel knew last means that the peer has continued
         known = state is not None and state.exposed in (0, side.peer.meta.current)
         only_kept = (vm, machine.peer) in self.kept and drbd is not None and drbd.disk in FAILED_DISK and known
-        # after a power loss, the peer cannot know whether its guest has written since this marker
-        only_kept &= not self.world.machines[machine.peer].var.has(f"takeover/{vm}")
-        return ahead and not only_kept and not machine.var.has(f"ahead/{vm}")
+        # the peer cannot know whether its guest has written since that marker, so a frozen instance must end
+        was_taken_over = self.world.machines[machine.peer].var.has(f"takeover/{vm}")
+        is_old_instance = was_taken_over and drbd is not None and drbd.frozen
+        return ahead and (is_old_instance or not only_kept) and not machine.var.has(f"ahead/{vm}")

@@ -33,7 +33,7 @@ class Service:
         machines = [machine for machine in world.machines.values() if machine.on]
         for vm in world.mirrors:
             hosts = [each for each in machines if vm in each.guests and each.guests[vm].status == "running"]
-            # A node that still boots has told nobody of its flags
+            # A node that still boots has not reported its flags yet
             is_stopped = any(stopped(machine, vm) for machine in machines if machine.units.target)
             self.wanted[vm].note(vm not in self.off and not is_stopped)
             self.offline[vm].note(not any(map(_carries_traffic, hosts)))

@@ -52,6 +52,8 @@ def verdict_for_tools(node: NodeFacts, vm: VmFacts) -> Verdict:
         return Verdict(Promotion.WAIT, node.stale or reasons.STARTING)
     if not node.links.member:
         return Verdict(Promotion.WAIT, DUPLICATE)
+    if drbd is None and vm.me.missing:
+        return Verdict(Promotion.WAIT, "its disk on this node is missing: see kc-status")
     if drbd is None:
         return Verdict(Promotion.WAIT, "its DRBD disk is not up on this node")
     return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd.disk)

@@ -58,3 +58,7 @@ def test_node_without_an_installed_peer_promotes_a_disk_only_if_it_is_complete_a
     for links, line, even, ahead in product((DEAD, SILENT, ISOLATED), disks, (False, True), (False, True)):
         allowed = may_promote(node(links, missing=True), vm(line, even=even, ahead=ahead))
         assert allowed == (ahead and line in (APART, CONSISTENT))
+
+
+def test_refusal_names_a_disk_that_has_not_appeared() -> None:
+    assert "is missing" in verdict(node(), vm(None, missing="yes")).reason

@@ -18,6 +18,16 @@ def test_adjust_reads_the_disk_state_from_the_kernel_and_not_from_the_heartbeat(
     assert node.called() == ["drbdadm adjust web1"]
 
 
+@pytest.mark.parametrize(("disk", "previous", "stays"), [
+    ("Outdated", "0", False), ("Outdated", "A0", True), ("UpToDate", "0", True)])
+def test_adjust_removes_ahead_from_an_outdated_copy_only_if_no_write_followed(node: FakeNode, disk, previous, stays):
+    node.drbd("web1", f"StandAlone Secondary/Unknown {disk}/DUnknown r")
+    node.ahead("web1").touch()
+    node.answer("drbdadm", "get-gi", f"echo B0:{previous}:0:0:1:0:0:0:0:0:0")
+    assert node.call("kc-adjust", "web1").returncode == 0
+    assert node.ahead("web1").exists() is stays
+
+
 @pytest.mark.parametrize("line", [FROZEN, FAILED_FROZEN])
 def test_adjust_resets_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
     node.drbd("web1", line)

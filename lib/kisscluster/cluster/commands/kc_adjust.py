@@ -123,8 +123,9 @@ def work(call: Call) -> int:
                 call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
                 return Exit.UNSAFE
             agree_with_peer(call, vm.name)
-        if mine is None and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
-            # power failed between the marker and the first write: the peer must not think that it was overtaken
+        is_unusable = mine is None or (mine.disk == "Outdated" and not mine.primary)
+        if is_unusable and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
+            # the power failed or the disk hung before the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
         if not facts.deaf:  # frozen writes must not wait for it

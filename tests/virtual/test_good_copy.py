@@ -8,7 +8,7 @@ import pytest
 from tests.lab import long_resync, package, virtual
 from tests.lab.long_resync import Site
 from tests.lab.memory_mark import mark, marked
-from tests.lab.pair import NODES, VMS, other
+from tests.lab.pair import NODES, VMS, has_all_writes, other
 
 pytestmark = pytest.mark.hours
 RELEASE = "a9c53c72"  # 0.9
@@ -156,3 +156,21 @@ def test_pair_of_0_9_upgrades_during_a_resync_and_either_node_can_die_or_hang_me
     settle()
     upgrade_during_a_resync(site, "node2")
     site.is_whole()
+
+
+def test_ahead_without_a_write_does_not_keep_the_resync_of_a_crashed_primary_out(shared):
+    """A promotion that hangs with its disk leaves that marker. Here, maintenance keeps the promotion away."""
+    pair, shared.spoiled = shared.take(), True
+    pair.run("node2", "kc-maintenance on")
+    pair.power_off("node1")
+    pair.wait(lambda: "WFConnection" in pair.run("node2", "drbdadm cstate web1").stdout, 60, "node2 is alone")
+    pair.run("node2", "mkdir -p /var/lib/kisscluster/ahead && touch /var/lib/kisscluster/ahead/web1")
+    pair.power_on("node1")
+    pair.booted("node1")
+    pair.run("node1", "kc-adjust web1")
+    pair.wait(lambda: "Outdated" in pair.run("node2", "drbdadm dstate web1").stdout, 60, "node2 refuses the resync")
+    pair.run("node2", "kc-maintenance off")
+    pair.wait(lambda: virtual.counts(pair, "web1", "node1"), 120 * pair.slower, "web1 runs")
+    pair.wait(lambda: pair.has_equal_copies("web1"), 60 * pair.slower, "the copies are equal")
+    assert "no write followed" in pair.run("node2", "journalctl -t kc-adjust").stdout
+    assert has_all_writes(pair)

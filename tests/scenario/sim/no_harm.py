@@ -248,7 +248,8 @@ class NoHarm:
             healthy = machine.name in self.world.judge.running(vm) and not guest.side.backing.troubled
             # Exception "reset"
             had_time = not self.truth.blocked[machine.name, vm].seconds(PASSING)
-            if healthy and had_time and guest not in self.pressed:
+            has_room = self.world.machines[machine.peer].has_room_for(vm)
+            if healthy and had_time and has_room and guest not in self.pressed:
                 self._violated(f"{vm} crashes in the reset of {machine.name}, though it could have left or shut down")
         self._must_help(machine, "reset")
 

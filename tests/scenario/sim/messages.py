@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tests.scenario.sim.truth import HANG_KNOWN, History, is_awake
+from tests.scenario.sim.truth import HANG_KNOWN, History, is_awake, stops_services
 
 if TYPE_CHECKING:
     from tests.scenario.sim.notifier import Received
@@ -37,8 +37,7 @@ class Messages:
         world = self.world
         for node, machine in world.machines.items():
             # Exception "mute"
-            stops_services = machine.units.target_stopping and not machine.units.leaving
-            is_up = is_awake(machine) and machine.units.target and not stops_services
+            is_up = is_awake(machine) and machine.units.target and not stops_services(machine)
             self.able[node].note(is_up and not machine.system_disk_hangs)
         can_send = any(history.lasted >= ABLE for history in self.able.values())
         for vm, unseen in self.unseen.items():

@@ -6,7 +6,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from tests.scenario.sim.deadlines import stopped
-from tests.scenario.sim.truth import HANG_KNOWN, History, has_flag, is_awake, works
+from tests.scenario.sim.truth import HANG_KNOWN, History, has_flag, is_awake, stops_services, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -57,7 +57,8 @@ class Service:
     def _ask(self) -> None:
         world = self.world
         down = [vm for vm in world.mirrors if self.outage(vm) >= MINUTE and not self._hang_is_new(vm)]
-        nodes = [node for node, machine in world.machines.items() if down and is_awake(machine)]
+        # Exception "mute"
+        nodes = [node for node, each in world.machines.items() if down and is_awake(each) and not stops_services(each)]
         green = {(node, vm) for node in nodes if world.status(node)["healthy"] for vm in down}
         for node, vm in sorted(green & self.green):
             world.violated(f"kc-status is green on {node}, though {vm} has not served for a minute")

@@ -119,6 +119,11 @@ def is_awake(machine: Machine) -> bool:
     return machine.on and not machine.life.hung
 
 
+def stops_services(machine: Machine) -> bool:
+    """Its shutdown no longer waits for migrations, so ssh and the mail server are gone."""
+    return machine.units.target_stopping and not machine.units.leaving
+
+
 def works(machine: Machine) -> bool:
     """Its programs run, and can write their files."""
     heart = machine.units.heartbeat if is_awake(machine) else None

@@ -261,3 +261,14 @@ def test_alarm_that_a_stop_has_ended_reports_no_recovery(pair):
 def test_node_with_a_full_run_directory_reports_its_frozen_guest(pair):
     pair.play("fill run node1", 5, "power off node2", 80)
     assert "web1: its writes are frozen" in pair.subjects("wrong")
+
+
+@on(0)
+def test_migration_warns_if_its_guest_may_have_booted_on_the_peer(pair):
+    """The sender hangs at the last moment, and wakes after the failover."""
+    world, node1 = pair.world, pair.world.machines["node1"]
+    pair.play("fail disk node1 web1", "type node1 kc-migrate web1")
+    while node1.guests["web1"].status == "running":
+        world.run(0.01)
+    pair.play("hang node1", 7, "wake node1", 10)
+    assert "it may have booted there" in world.story() and "was paused for" not in world.story()

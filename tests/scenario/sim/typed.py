@@ -53,7 +53,9 @@ class Typed:
     def _untrue_at_once(self) -> str:
         program, machine = self.argv[0], self.machine
         if program == "kc-migrate" and self.world.harm.boots.get(self.vm, -1.0) > self.began + LATER:
-            return "the guest has rebooted"
+            lines = [text for time, _, text in self.world.lines if time >= self.began]
+            if not any("it may have booted there" in text for text in lines):
+                return "the guest has rebooted"
         if program == "kc-migrate" and not self._runs_on(self.peer):
             return "the guest is not on the peer"
         if program == "kc-standby" and {"--wait", "on"} <= set(self.argv) and machine.guests:

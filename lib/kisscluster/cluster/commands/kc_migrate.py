@@ -135,12 +135,13 @@ def runs_on_peer(migration: Migration) -> bool:
 def follow(migration: Migration) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
     end = clock.monotonic() + time_to_wait(migration.call, migration.local, [migration.vm])
-    handed, resumed = 0.0, 0.0
+    handed, resumed, was_apart = 0.0, 0.0, False
     migration.refresh()
     progress = migration.local.run.read(Run.MIGRATION / migration.name) or ""  # it may have failed already
     while migration.facts.me.outgoing and clock.monotonic() < end:
         migration.refresh()
         progress = migration.local.run.read(Run.MIGRATION / migration.name) or ""
+        was_apart |= not migration.facts.connected
         if progress == HANDED_OVER and not handed:
             handed = clock.monotonic()
         if handed and migration.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
@@ -152,7 +153,10 @@ def follow(migration: Migration) -> None:
     last_step = LONG_PAUSE if migration.local.run.has(Run.BUSY / migration.name) else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
-    if runs_on_peer(migration):
+    if runs_on_peer(migration) and was_apart:
+        why = "the disks lost their connection meanwhile, so it may have booted there"
+        migration.call.warn(f"{migration.name}: it runs on the peer, but {why}: see kc-log {migration.name}")
+    elif runs_on_peer(migration):
         outcome = f"was paused for at most {pause:.1f} s" if handed else "migrated"
         migration.call.log(f"{migration.name}: {outcome}")
     elif migration.facts.last_report.running:

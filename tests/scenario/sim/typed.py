@@ -21,7 +21,7 @@ class Typed:
         self.world, self.machine, self.argv, self.ended = machine.world, machine, argv, ended
         self.peer = self.world.machines[machine.peer]
         self.vm = next((word for word in argv if word in self.world.mirrors), "")
-        self.began = self.world.now
+        self.began, self.stood_on_silent_peer = self.world.now, False
         self.world.harm.command(argv)
         unheard = self.world.truth.silent[machine.peer].lately and argv[0] == "kc-maintenance"
         earlier = [one for one in self.world.typed if self.vm in one.argv or one.argv[0] == argv[0]]
@@ -35,6 +35,8 @@ class Typed:
 
     def _exited(self, status: int | None) -> None:
         if status == 0 and PROMISES_NOTHING.isdisjoint(self.argv):
+            is_idle = bool(self.vm) and not self.world.judge.running(self.vm)
+            self.stood_on_silent_peer = is_idle and self.world.truth.silent[self.peer.name].holds
             self._judge(self._untrue_at_once, 0.0)
             self.world.verdict_after(LATER, lambda: self._judge(self._untrue_later, LATER))
         self.ended(status)
@@ -71,7 +73,9 @@ class Typed:
         program = self.argv[0]
         if program == "kc-vm-start" and not (self._runs_on(self.machine) or self._runs_on(self.peer)):
             return "the guest does not run"
-        if program == "kc-vm-stop" and self.world.judge.running(self.vm):
+        # Exception "silence"
+        peer_has_returned = self.stood_on_silent_peer and not self.world.truth.silent[self.peer.name].holds
+        if program == "kc-vm-stop" and self.world.judge.running(self.vm) and not peer_has_returned:
             return "the guest still writes"
         if program in ("kc-standby", "kc-maintenance"):
             return "" if has_flag(self.machine, program[3:]) == ("on" in self.argv) else "the flag has not changed"

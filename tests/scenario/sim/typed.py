@@ -74,7 +74,7 @@ class Typed:
         if program == "kc-vm-start" and not (self._runs_on(self.machine) or self._runs_on(self.peer)):
             return "the guest does not run"
         # Exception "silence"
-        peer_has_returned = self.stood_on_silent_peer and not self.world.truth.silent[self.peer.name].holds
+        peer_has_returned = self.stood_on_silent_peer and self.world.truth.silent[self.peer.name].lasted < LATER
         if program == "kc-vm-stop" and self.world.judge.running(self.vm) and not peer_has_returned:
             return "the guest still writes"
         if program in ("kc-standby", "kc-maintenance"):

@@ -72,6 +72,8 @@ class NoHarm:
 
     def stop_begins(self, machine: Machine, vm: str) -> None:
         """A QEMU that hangs hears no button. systemd takes no stop back, so this moment counts."""
+        if stopped(machine, vm):  # the command may be older than the guest's last boot
+            self.ordered.add(vm)
         guest = machine.guests.get(vm)
         if guest and guest.stopped and guest.status == "running":
             self._judge_stop(guest, "is shut down")

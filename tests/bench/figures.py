@@ -231,7 +231,7 @@ def pauses() -> Iterator[Figure]:
 
 
 def counted(count: int) -> Iterator[Figure]:
-    """A power loss on the kernel's DRBD, until the last guest is back. The clock ignores this machine's speed."""
+    """A power loss on the kernel's DRBD, until the last guest is back. A busy node's clock counts instructions."""
     ours, theirs = counted_failover.ours(count), counted_failover.theirs(count)
     remark = f"{ours.last / theirs.last:.2f} times Pacemaker\n KISScluster: {ours}\n   Pacemaker: {theirs}"
     yield Figure(f"counted clock, power loss, guest {count}", ours.last, COUNTED[count] + COUNTED_SPREAD, "s", remark)

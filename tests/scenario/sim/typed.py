@@ -35,7 +35,7 @@ class Typed:
 
     def _exited(self, status: int | None) -> None:
         if status == 0 and PROMISES_NOTHING.isdisjoint(self.argv):
-            is_idle = bool(self.vm) and not self.world.judge.running(self.vm)
+            is_idle = self.vm in self.world.judge.writes and not self.world.judge.running(self.vm)
             self.stood_on_silent_peer = is_idle and self.world.truth.silent[self.peer.name].holds
             self._judge(self._untrue_at_once, 0.0)
             self.world.verdict_after(LATER, lambda: self._judge(self._untrue_later, LATER))

@@ -43,6 +43,21 @@ def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_
     assert not (node.run / "local/running/web1").exists()
 
 
+@pytest.mark.parametrize(("other", "previous", "is_ahead"), [
+    ("Secondary/Primary", "0", True), ("Secondary/Secondary", "A0", True), ("Secondary/Secondary", "0", False)])
+def test_demote_during_a_shutdown_moves_ahead_to_the_copies_that_got_the_writes(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, other: str, previous: str, is_ahead: bool) -> None:
+    """Without a write, a copy beside a failed disk may be an old one."""
+    monkeypatch.setattr(leaving, "hand_over", lambda *_: None)
+    node.facts({"local/leaving": ""})
+    node.drbd("web1", "Connected Primary/Secondary Diskless/UpToDate r")
+    node.drbd("web2", f"Connected {other} UpToDate/Diskless r")
+    node.ahead("web1").touch()
+    node.answer("drbdadm", "get-gi", f"echo B0:{previous}:0:0:1:0:0:0:0:0:0")
+    assert node.call("kc-demote", "web1").returncode == 0
+    assert (node.ahead("web1").exists(), node.ahead("web2").exists()) == (False, is_ahead)
+
+
 def test_demote_outside_a_shutdown_keeps_reporting_the_guest_as_running(node: FakeNode) -> None:
     """Otherwise kc-failover could start a crashed guest before kc-vm-failed@ has marked it."""
     node.facts({"local/running/web1": ""})

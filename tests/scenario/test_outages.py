@@ -105,6 +105,13 @@ def test_shutdown_restarts_a_heartbeat_that_has_died_in_a_long_hang():
 
 
 @pytest.mark.hours
+def test_disk_that_fails_while_both_nodes_shut_down_is_not_the_newer_copy_after_its_repair():
+    steps = [(0, "late disk node2"), (15, "reboot node1"), (0, "reboot node2"), (26, "fail disk node1 web1"),
+             (145, "mend disk node1 web1")]
+    assert searched(7, steps)[0] == ""
+
+
+@pytest.mark.hours
 def test_administrator_objects_to_a_command_that_names_no_next_step(monkeypatch):
     monkeypatch.setattr(outages, "report_outages", lambda *_: None)
     assert "nothing names a next step" in searched(UNLIKE, BREAKER)[0]

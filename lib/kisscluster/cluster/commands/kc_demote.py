@@ -5,14 +5,16 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import demote
-from kisscluster.cluster.act.markers import set_ahead
+from kisscluster.cluster.act.markers import drop_ahead, set_ahead
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.decide.sync_marks import is_replaced
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import facts_of
 
@@ -29,13 +31,30 @@ def is_orphan(call: Call) -> bool:
     return orphan(decide(node), node, facts)
 
 
+def has_own_writes(call: Call, name: str) -> bool:
+    """Unlike drbd.has_diverged, False if that is unknown."""
+    return any(previous for _, previous in drbd.identifiers(call.runner, name))
+
+
 def mark_confirmed_writes(call: Call, name: str) -> None:
     """A frozen disk confirms its waiting writes when a rebooted peer calls, and connects only at the next attempt."""
     disk = kernel.read().get(name)
     is_frozen_alone = disk is not None and disk.waiting and (disk.disk, disk.peer_disk) == ("UpToDate", "DUnknown")
-    if is_frozen_alone and any(previous for _, previous in drbd.identifiers(call.runner, name)):
+    if is_frozen_alone and has_own_writes(call, name):
         with suppress(Failure, OSError):  # the disk must become secondary all the same
             set_ahead(call, load_node(call), name)
+
+
+def mark_failed_disks(call: Call, name: str) -> None:
+    """kc-failover has ended before a shutdown stops the guests. A disk may fail meanwhile, on either node."""
+    with suppress(Failure, OSError):  # the disk must become secondary all the same
+        for other, disk in kernel.read().items():
+            if other == name and is_replaced(disk):
+                drop_ahead(call, load_node(call), name)
+            elif disk.serves_peer and (disk.only_copy or has_own_writes(call, other)):
+                local = load_node(call)
+                if other in vm_names(local.config):
+                    set_ahead(call, local, other)
 
 
 def work(call: Call) -> int:
@@ -47,6 +66,8 @@ def work(call: Call) -> int:
             call.answer(vm=name, demoted=False)
             return Exit.NO
         mark_confirmed_writes(call, name)
+        if call.run.has(Run.LEAVING):
+            mark_failed_disks(call, name)
         ended = demote(call, name, end)
         is_down = ended.status == drbd.NOT_UP and name not in kernel.read()
         if ended.status and not is_down:

@@ -24,7 +24,7 @@ from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
 from kisscluster.cluster.decide.migration.reasons import TIMED_OUT
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.decide.plan import Verb
-from kisscluster.cluster.decide.promote import Promotion
+from kisscluster.cluster.decide.promote import NO_GOOD_COPY, Promotion, verdict_for_tools
 from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.decide.safety_rules import may_go_alone
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -159,6 +159,8 @@ MUTANTS = [
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: node.alive)}),
     Mutant("06-migrate-to-a-failed-disk", "any connected peer counts as a good copy", {
         "cluster.decide.safety_rules.peer_has_good_copy": becomes(lambda node, vm: vm.connected),
+        "cluster.decide.promote.verdict": becomes(lambda node, vm: verdict_for_tools(node, vm)),
+        "cluster.commands.kc_vm_start.disk_refusal": answers(lambda right, *_: "" if right == NO_GOOD_COPY else right),
         "cluster.decide.migration.protocol.can_receive": becomes(lambda vm: vm.connected)}),
     Mutant("07-even-by-one-report", "this node's own report is enough for even", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (before, me, me, Copy()))}),

@@ -135,9 +135,10 @@ FAULTS = {
 @pytest.mark.parametrize("name", sample(FAULTS, "secret", hours=["guest"]))
 def test_suggested_commands_repair_a_misconfigured_node(pair: ContainerPair, name: str) -> None:
     fault, before = FAULTS[name], missing_writes(pair)
+    overdue = FAILOVER_OVERDUE if name == "masked-failover" else 0
     pair.run(fault.node, fault.typed)
     try:
-        pair.wait(lambda: not has_no_problem(pair), FAILOVER_OVERDUE + REPORT_TIME, "kc-status reports it")
+        pair.wait(lambda: not has_no_problem(pair), overdue + REPORT_TIME, "kc-status reports it")
         Operator(pair).until_healthy()
     finally:
         pair.run(fault.node, fault.after)

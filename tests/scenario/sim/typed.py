@@ -55,7 +55,7 @@ class Typed:
     def _untrue_at_once(self) -> str:
         program, machine = self.argv[0], self.machine
         if program == "kc-migrate" and self.world.harm.boots.get(self.vm, -1.0) > self.began + LATER:
-            lines = [text for time, _, text in self.world.lines if time >= self.began]
+            lines = [text for time, _, text in self.world.lines if time >= self.began and f" {self.vm}: " in text]
             if not any("it may have booted there" in text for text in lines):
                 return "the guest has rebooted"
         if program == "kc-migrate" and not self._runs_on(self.peer):

@@ -57,8 +57,8 @@ def released(nodes: ContainerPair) -> ContainerPair:
 @pytest.fixture
 def upgraded(nodes: ContainerPair, request: pytest.FixtureRequest) -> ContainerPair:
     """The same pair with this checkout's package. The previous test's pair is reused if it has that."""
-    version = "dpkg-query -Wf '${Version}' kisscluster"
-    if nodes.spoiled or any(nodes.run(node, version).stdout not in package.deb().name for node in NODES):
+    installed = "dpkg-query -Wf '${Package}_${Version}_all.deb' kisscluster"
+    if nodes.spoiled or any(nodes.run(node, installed).stdout != package.deb().name for node in NODES):
         request.getfixturevalue("released")
         for node in NODES:
             upgrade(nodes, node)

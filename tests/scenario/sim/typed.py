@@ -28,8 +28,9 @@ class Typed:
         self.overlaps = any(unheard or not one.task.gone for one in earlier)
         silent = self.world.truth.silent[machine.peer]
         if silent.lately:  # this node does not know what was typed there since
+            unknown = self.world.clock.now - silent.spans[-1][0] + KNOWN
             self.overlaps |= any(one.machine is self.peer and self.vm in one.argv
-                                 for one in earlier if one.began > silent.spans[-1][0] - KNOWN)
+                                 for one in earlier if self.began - one.began < unknown)
         self.task = machine.program(argv, self._exited)
         self.world.typed.append(self)
 

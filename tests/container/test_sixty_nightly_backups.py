@@ -42,6 +42,7 @@ def pair() -> Iterator[ContainerPair]:
         for node in NODES:
             pair.run(node, f"sed -i '1i backup = root@node1:{STORE}' {CONFIG}")
         install_shifted_clock(pair)
+        settle(pair)
         yield pair
     finally:
         pair.close()
@@ -50,7 +51,7 @@ def pair() -> Iterator[ContainerPair]:
 def settle(pair: ContainerPair) -> None:
     """Stop the timers that a restart has started, and wait until the nodes hear each other and mirror all disks."""
     mirrored = f"test $(grep -c UpToDate/UpToDate $KC_PROC_DRBD) = {len(GUESTS)}"
-    ready = f"{mirrored} && /usr/bin/kc-status --json | grep -q '\"peer_alive\": true'"
+    ready = f"{mirrored} && /usr/bin/kc-status | grep -q 'home: both nodes are'"
     for node in NODES:
         pair.run(node, "systemctl stop kc-night.timer kc-notify.timer")
     pair.wait(lambda: not any(pair.run(node, ready, SOON, check=False).returncode for node in NODES), SOON, "mirrored")

@@ -202,7 +202,7 @@ def test_node_that_reboots_for_an_upgrade_is_not_fenced_by_its_peer(control: Con
     finally:
         pair.nodes["node2"].firmware = 0.0
     assert boots(control) == [before[0], before[1] + 1]
-    silent = "journalctl -b -t kc-failover -o cat | grep -q 'the peer seems dead'"
+    silent = "journalctl -b -t kc-quorum -o cat | grep -q 'the peer seems dead'"
     pair.run("node1", f"{silent} && ! test -e /root/fenced")
     for node in NODES:
         pair.write(node, setup.CONFIG, setup.kisscluster_conf(**setup.SETTINGS))

@@ -106,8 +106,9 @@ def test_backup_error_blames_a_slow_disk_and_not_a_full_one_if_the_scratch_folde
 
 
 @pytest.mark.rare
-@pytest.mark.parametrize(("verb", "span"), [("write", 512), ("read", 512), ("write", 16)])
-def test_guest_keeps_half_of_its_disk_speed_during_a_backup(node: FakeNode, target: Path, verb: str, span: int) -> None:
+@pytest.mark.parametrize(("verb", "span", "share"), [("write", 512, 0.4), ("read", 512, 0.7), ("write", 16, 0.7)])
+def test_guest_keeps_its_share_of_the_disk_during_a_backup(
+        node: FakeNode, target: Path, verb: str, span: int, share: float) -> None:
     """The figures of docs/performance.md. The first write to a block also costs a read, which halves its speed."""
     with busy(node, verb, span * MIB, 512 * MIB) as guest:
         since = guest.done()
@@ -121,4 +122,4 @@ def test_guest_keeps_half_of_its_disk_speed_during_a_backup(node: FakeNode, targ
         seconds = time.monotonic() - since[1]
         print(f"{verb} in {span} MiB: {usual:.1f} MB/s, and {during:.1f} MB/s during a backup of {seconds:.0f} s")
         assert process.returncode == 0, err
-        assert during >= usual / 2
+        assert during >= usual * share

@@ -30,8 +30,16 @@ class Messages:
         names, has_recovered, _ = message.text.partition(" recovered")
         for vm in self.world.mirrors:
             is_out = self.world.now - self.world.judge.last[vm] > HANG_KNOWN  # Exception "news"
-            if has_recovered and vm in names and is_out and self.world.service.outage(vm) > HANG_KNOWN:
+            is_called_well = has_recovered and vm in names and not self._is_reported_slow(message.node, vm)
+            if is_called_well and is_out and self.world.service.outage(vm) > HANG_KNOWN:
                 self.world.violated(f"{message.node} reports {vm} as recovered, though it is out: {message.subject}")
+
+    def _is_reported_slow(self, node: str, vm: str) -> bool:
+        """The guest runs, but its write waits in the queue of a slow disk. The node's alarm about that is open."""
+        # Exception "slow disk"
+        disks = [side.backing for side in self.world.mirrors[vm].sides.values()]
+        waits = any(disk.delay and disk.queue for disk in disks) and not any(disk.hangs for disk in disks)
+        return waits and any(sender == node and key.startswith("slow.") for sender, key in self.open)
 
     def look(self) -> None:
         world = self.world

@@ -35,7 +35,8 @@ def test_every_block_of_2_tb_is_compared_about_once_a_month_between_two_daily_ba
     gaps = [later - earlier for name, size in sizes.items() for sector in (*range(0, size, GB), size - 1)
             for earlier, later in pairwise([month.begin, *month.visits(name, sector), month.now])]
     print(f"the longest gap is {max(gaps) / DAY:.1f} days")
-    assert max(gaps) < days * DAY and not month.alarms
+    assert max(gaps) < days * DAY
+    assert bool(month.alarms) == (days > 31) and all("for over a month" in text for text in month.alarms)
     assert month.visits("web4", 100 * GB - 1)[0] < month.visits("web1", 750 * GB)[0], "the guests take turns"
 
 

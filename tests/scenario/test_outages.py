@@ -94,7 +94,7 @@ def test_each_printed_way_out_brings_each_guest_back(base, steps):
 
 @pytest.mark.hours
 def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
-    """The promotion never happened, so nobody has to choose a copy."""
+    """Both faults are repaired, kc-resolve shows the copies, and one is kept."""
     assert searched(8, [(0, "hang disk node1 web2"), (4, "hang node2")]) == ("", ["ended"])
 
 

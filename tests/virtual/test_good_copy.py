@@ -158,7 +158,7 @@ def test_pair_of_0_9_upgrades_during_a_resync_and_either_node_can_die_or_hang_me
     site.is_whole()
 
 
-def test_ahead_without_a_write_does_not_keep_the_resync_of_a_crashed_primary_out(shared):
+def test_copy_that_is_ahead_refuses_a_resync_until_a_copy_is_chosen(shared):
     """A promotion that hangs with its disk leaves that marker. Here, maintenance keeps the promotion away."""
     pair, shared.spoiled = shared.take(), True
     pair.run("node2", "kc-maintenance on")
@@ -169,8 +169,11 @@ def test_ahead_without_a_write_does_not_keep_the_resync_of_a_crashed_primary_out
     pair.booted("node1")
     pair.run("node1", "kc-adjust web1")
     pair.wait(lambda: "Outdated" in pair.run("node2", "drbdadm dstate web1").stdout, 60, "node2 refuses the resync")
+    for first in ("true", "drbdadm down web1"):  # the second as after a boot
+        pair.run("node2", f"{first} && kc-adjust web1; test -e /var/lib/kisscluster/ahead/web1")
+    pair.wait(lambda: "disagree" in pair.run("node2", "kc-status", check=False).stdout, 60, "node2 reports it")
     pair.run("node2", "kc-maintenance off")
+    pair.run("node1", "kc-resolve --yes --keep node1 web1", timeout=120 * pair.slower)
     pair.wait(lambda: virtual.counts(pair, "web1", "node1"), 120 * pair.slower, "web1 runs")
     pair.wait(lambda: pair.has_equal_copies("web1"), 60 * pair.slower, "the copies are equal")
-    assert "no write followed" in pair.run("node2", "journalctl -t kc-adjust").stdout
     assert has_all_writes(pair)

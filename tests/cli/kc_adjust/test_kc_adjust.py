@@ -18,12 +18,16 @@ def test_adjust_reads_the_disk_state_from_the_kernel_and_not_from_the_heartbeat(
     assert node.called() == ["drbdadm adjust web1"]
 
 
-@pytest.mark.parametrize(("disk", "previous", "stays"), [
-    ("Outdated", "0", False), ("Outdated", "A0", True), ("UpToDate", "0", True)])
-def test_adjust_removes_ahead_from_an_outdated_copy_only_if_no_write_followed(node: FakeNode, disk, previous, stays):
-    node.drbd("web1", f"StandAlone Secondary/Unknown {disk}/DUnknown r")
+@pytest.mark.parametrize(("line", "up_to_date", "stays"), [
+    ("", 1, False), ("", 0, True), ("StandAlone Secondary/Unknown Outdated/DUnknown r", 0, True)])
+def test_copy_that_has_refused_a_resync_stays_ahead_also_after_a_boot(node: FakeNode, line, up_to_date, stays):
+    if line:
+        node.drbd("web1", line)
+    else:
+        node.facts({"drbd/web1": None})
+        (node.base / "proc").write_text("")
     node.ahead("web1").touch()
-    node.answer("drbdadm", "get-gi", f"echo B0:{previous}:0:0:1:0:0:0:0:0:0")
+    node.answer("drbdadm", "get-gi", f"echo B0:0:0:0:1:{up_to_date}:0:0:0:0:0")
     assert node.call("kc-adjust", "web1").returncode == 0
     assert node.ahead("web1").exists() is stays
 

@@ -15,7 +15,7 @@ from kisscluster.cluster.act.missing_disk import awaits_disk
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.act.resync_checksums import agree_with_peer
 from kisscluster.cluster.arguments import checked_vm_name, is_typed, load_node, named_vm, vm_argument
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, is_outdated
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import shields_from_reset
 from kisscluster.cluster.decide.plan import may_reconnect
@@ -74,6 +74,14 @@ def must_disconnect(vm: VmFacts) -> bool:
     return vm.deaf or (vm.has_several_volumes and vm.me.ahead and vm.me.disk in FAILED_DISK and is_unused)
 
 
+def never_wrote_alone(call: Call, name: str) -> bool:
+    """A copy that has refused a resync is Outdated, and has lost the identifiers that would show its writes."""
+    if drbd.has_diverged(call.runner, name):
+        return False
+    found = drbd.generation(call.runner, name)
+    return not (found.status or any(map(is_outdated, found.stdout.split())))
+
+
 def attach_only(call: Call, name: str) -> Completed:
     call.log(f"{name}: its disk connects, and gets new options, once the peer reports that it does not use it")
     missing = [volume for volume in drbd.volumes(call.runner, name) if not kernel.is_attached(volume)]
@@ -123,9 +131,8 @@ def work(call: Call) -> int:
                 call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
                 return Exit.UNSAFE
             agree_with_peer(call, vm.name)
-        is_unusable = mine is None or (mine.disk == "Outdated" and not mine.primary)
-        if is_unusable and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
-            # the power failed or the disk hung before the first write: the peer must not think that it was overtaken
+        if mine is None and facts.me.ahead and never_wrote_alone(call, vm.name):
+            # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
         if not facts.deaf:  # frozen writes must not wait for it

@@ -133,6 +133,11 @@ class Drbd(NamedTuple):
         return self.running_alone or (self.serves_peer and in_use)
 
 
+def is_outdated(generation: str) -> bool:
+    """True if a volume is consistent, but not up to date. `generation` is its line of `drbdadm get-gi`."""
+    return generation.split(":")[4:6] == ["1", "0"]
+
+
 def was_cut_in_resync(generation: str) -> bool:
     """True if a detached volume was last receiving a resync. `generation` is its line of `drbdadm get-gi`.
 

@@ -43,15 +43,21 @@ def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_
     assert not (node.run / "local/running/web1").exists()
 
 
-@pytest.mark.parametrize(("other", "previous", "is_ahead"), [
-    ("Secondary/Primary", "0", True), ("Secondary/Secondary", "A0", True), ("Secondary/Secondary", "0", False)])
+@pytest.mark.parametrize(("other", "previous", "yields", "is_ahead"), [
+    ("Connected Secondary/Primary UpToDate/Diskless", "0", None, True),
+    ("Connected Secondary/Secondary UpToDate/Diskless", "A0", None, True),
+    ("Connected Secondary/Secondary UpToDate/Diskless", "0", None, False),
+    ("WFConnection Secondary/Unknown UpToDate/DUnknown", "A0", None, True),
+    ("WFConnection Secondary/Unknown UpToDate/DUnknown", "A0", "", False),
+    ("WFConnection Secondary/Unknown UpToDate/DUnknown", "0", None, False),
+    ("WFConnection Secondary/Unknown Outdated/DUnknown", "A0", None, False)])
 def test_demote_during_a_shutdown_moves_ahead_to_the_copies_that_got_the_writes(
-        node: FakeNode, monkeypatch: pytest.MonkeyPatch, other: str, previous: str, is_ahead: bool) -> None:
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, other, previous, yields, is_ahead) -> None:
     """Without a write, a copy beside a failed disk may be an old one."""
     monkeypatch.setattr(leaving, "hand_over", lambda *_: None)
-    node.facts({"local/leaving": ""})
+    node.facts({"local/leaving": "", "yields/web2": yields})
     node.drbd("web1", "Connected Primary/Secondary Diskless/UpToDate r")
-    node.drbd("web2", f"Connected {other} UpToDate/Diskless r")
+    node.drbd("web2", f"{other} r")
     node.ahead("web1").touch()
     node.answer("drbdadm", "get-gi", f"echo B0:{previous}:0:0:1:0:0:0:0:0:0")
     assert node.call("kc-demote", "web1").returncode == 0

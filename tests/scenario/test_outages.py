@@ -105,9 +105,12 @@ def test_shutdown_restarts_a_heartbeat_that_has_died_in_a_long_hang():
 
 
 @pytest.mark.hours
-def test_disk_that_fails_while_both_nodes_shut_down_is_not_the_newer_copy_after_its_repair():
-    steps = [(0, "late disk node2"), (15, "reboot node1"), (0, "reboot node2"), (26, "fail disk node1 web1"),
-             (145, "mend disk node1 web1")]
+@pytest.mark.parametrize(("leaves", "then"), [
+    pytest.param("reboot node1", [(145, "mend disk node1 web1")], id="together"),
+    pytest.param("shut down node1", [(10, "end node1 qemu web1"), (0, "end node1 qemu web3"),
+                                     (60, "mend disk node1 web1"), (40, "power on node1")], id="failed-one-first")])
+def test_disk_that_fails_while_both_nodes_shut_down_is_not_the_newer_copy_after_its_repair(leaves, then):
+    steps = [(0, "late disk node2"), (15, leaves), (0, "reboot node2"), (26, "fail disk node1 web1"), *then]
     assert searched(7, steps)[0] == ""
 
 

@@ -7,11 +7,12 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.markers import drop_ahead, set_ahead
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.decide.sync_marks import is_replaced
@@ -45,16 +46,23 @@ def mark_confirmed_writes(call: Call, name: str) -> None:
             set_ahead(call, load_node(call), name)
 
 
+def is_newer(call: Call, name: str, disk: Drbd) -> bool:
+    """This copy has writes that the peer's lacks. The peer may have gone off since its disk failed."""
+    if disk.connected:
+        return disk.serves_peer and (disk.only_copy or has_own_writes(call, name))
+    return disk.disk == "UpToDate" and not call.run.has(Run.YIELDS / name) and has_own_writes(call, name)
+
+
 def mark_failed_disks(call: Call, name: str) -> None:
     """kc-failover has ended before a shutdown stops the guests. A disk may fail meanwhile, on either node."""
     with suppress(Failure, OSError):  # the disk must become secondary all the same
+        local = load_node(call)
+        unmarked = set(vm_names(local.config)).difference(local.state.names(Var.AHEAD))
         for other, disk in kernel.read().items():
             if other == name and is_replaced(disk):
-                drop_ahead(call, load_node(call), name)
-            elif disk.serves_peer and (disk.only_copy or has_own_writes(call, other)):
-                local = load_node(call)
-                if other in vm_names(local.config):
-                    set_ahead(call, local, other)
+                drop_ahead(call, local, name)
+            elif other in unmarked and is_newer(call, other, disk):
+                set_ahead(call, local, other)
 
 
 def work(call: Call) -> int:

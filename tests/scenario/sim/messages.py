@@ -37,9 +37,12 @@ class Messages:
     def _is_reported_slow(self, node: str, vm: str) -> bool:
         """The guest runs, but its write waits in the queue of a slow disk. The node's alarm about that is open."""
         # Exception "slow disk"
-        disks = [side.backing for side in self.world.mirrors[vm].sides.values()]
-        waits = any(disk.delay and disk.queue for disk in disks) and not any(disk.hangs for disk in disks)
-        return waits and any(sender == node and key.startswith("slow.") for sender, key in self.open)
+        sides = self.world.mirrors[vm].sides
+        writable = any(drbd.writable for side in sides.values() if (drbd := side.drbd()))
+        runs = writable and not self.world.service.offline[vm].holds
+        waits = any(side.backing.delay and side.backing.queue and (node, f"slow.{host}") in self.open
+                    for host, side in sides.items())
+        return runs and waits and not any(side.backing.hangs for side in sides.values())
 
     def look(self) -> None:
         world = self.world

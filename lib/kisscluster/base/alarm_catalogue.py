@@ -55,7 +55,7 @@ CRITICAL, WARNING = Level.CRITICAL, Level.WARNING
 # fmt: off
 # Commands and advice that several rows share
 ABSENT = "{node} does not have {guests} yet: {effect}"
-APPEARS = "it is attached by itself once you unlock or connect it"
+APPEARS = "it is attached by itself once you unlock or connect it, but not during maintenance"
 ADJUST, EDITOR, RESTART = "kc-adjust -v {vm}", "editor {file}", "systemctl restart kc-heartbeat.service"
 EDIT, INSTALL = (EDITOR, "", "edit"), ("apt install {what}", "", "package")
 FETCH, HOSTNAME = ("scp -p {peer}:{what} {what}", "", "file"), ("hostnamectl hostname {what}", "", "hostname")

@@ -47,7 +47,8 @@ def test_status_offers_only_the_next_step_for_setting_up_a_new_disk(node: FakeNo
         (found,) = re.findall(r"^! web1: (?!not running)(.*\n(?:    .*\n)*)", node.call("kc-status").stdout, re.M)
         return str(found).removeprefix("could not start on node1: ")
 
-    advice = "it is attached by itself once you unlock or connect it; for a new disk, type vgcreate and then "
+    advice = "it is attached by itself once you unlock or connect it, but not during maintenance; "
+    advice += "for a new disk, type vgcreate and then "
     advice += "kc-configure: see /usr/share/doc/kisscluster"
     assert shown() == f"its disk is missing: there is no {disk}; {advice}/replace.md [disk]\n    lsblk --fs; vgs\n"
     disk.parent.mkdir()

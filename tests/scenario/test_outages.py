@@ -99,6 +99,12 @@ def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
 
 
 @pytest.mark.hours
+def test_guests_return_after_a_confirmation_has_let_the_last_node_power_off():
+    steps = [(0, "boot node2 115"), (0, "shut down node1"), (25.9, "hang node2")]
+    assert searched(DATABASE, steps) == ("", 3 * ["ended"])
+
+
+@pytest.mark.hours
 def test_shutdown_restarts_a_heartbeat_that_has_died_in_a_long_hang():
     """Without it, the node would not learn that its frozen guest runs on the peer."""
     assert searched(7, [(0, "reboot node1"), (15, "hang node1"), (30, "kill node1 kc-heartbeat")]) == ("", [])

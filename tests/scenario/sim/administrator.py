@@ -52,6 +52,7 @@ class Administrator:
         self.world, self.vm = world, vm
         self.repairs = [line.replace("replace", "mend") for line in repairs]
         self.taken: list[Way] = []
+        self.has_shut_down = False  # a step has let a node complete its shutdown, so that one more node is off
 
     def attend(self) -> Stuck | None:
         self.world.harm.strict = self.world.deadlines.strict = self.world.planned.only = False  # a person acts now
@@ -68,7 +69,7 @@ class Administrator:
         lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
         has_compared = any(COMPARISON.fullmatch(way.command) for way in self.taken) and any(
             "--keep" in way.command for way in (*self.taken, *ways))
-        if len(self.taken) >= STEPS + lacks_memory + has_compared:
+        if len(self.taken) >= STEPS + lacks_memory + has_compared + self.has_shut_down:
             return self._stuck("a guest is still out after three steps")
         ends = [end for way in {str(way): way for way in ways}.values() if (end := apart(partial(self._take, way)))]
         return max(ends, key=lambda end: end.is_unsafe, default=None)
@@ -76,9 +77,10 @@ class Administrator:
     def _take(self, way: Way) -> Stuck | None:
         world, machine = self.world, self.world.machines[way.node]
         self.taken.append(way)
-        began, life = world.now, machine.life
+        began, life, was_leaving = world.now, machine.life, machine.on and machine.units.leaving
         output = self._type(way) if way.command else self._repair(way.repair)
         self._wait()
+        self.has_shut_down |= was_leaving and not machine.on  # Exception "shutdown"
         if wrong := next(iter(world.judge.found), "") or self._broken_limit(way, began):
             return self._stuck(wrong, is_unsafe=True)
         if is_served(world, self.vm):

@@ -105,6 +105,11 @@ def test_guests_return_after_a_confirmation_has_let_the_last_node_power_off():
 
 
 @pytest.mark.hours
+def test_guest_that_keeps_writing_uefi_variables_leaves_a_node_without_a_lan():
+    assert searched(FENCED, [(0, "unplug node1 production"), (0, "variables web3 5")]) == ("", [])
+
+
+@pytest.mark.hours
 def test_shutdown_restarts_a_heartbeat_that_has_died_in_a_long_hang():
     """Without it, the node would not learn that its frozen guest runs on the peer."""
     assert searched(7, [(0, "reboot node1"), (15, "hang node1"), (30, "kill node1 kc-heartbeat")]) == ("", [])

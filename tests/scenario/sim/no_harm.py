@@ -175,6 +175,8 @@ class NoHarm:
             return "the fault has not lasted a minute"
         if not truth.would_help[machine.peer, vm].lately:
             return "that does not help"
+        if guest.spoiled:  # Exception "no time": the next attempt may fail in the same way
+            return ""
         return "it could migrate in time" if self._could_migrate(guest, min(left)) else ""
 
     def _could_migrate(self, guest: Guest, left: float) -> bool:

@@ -99,6 +99,12 @@ def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
 
 
 @pytest.mark.hours
+def test_no_write_is_lost_if_the_copy_of_a_hung_promotion_is_discarded():
+    steps = [(0, "hang disk node2 web1"), (7, "power off node1"), (135, "power on node1"), (12, "wake disk node2")]
+    assert searched(0, steps) == ("", [])
+
+
+@pytest.mark.hours
 def test_guests_return_after_a_confirmation_has_let_the_last_node_power_off():
     steps = [(0, "boot node2 115"), (0, "shut down node1"), (25.9, "hang node2")]
     assert searched(DATABASE, steps) == ("", 3 * ["ended"])

@@ -28,6 +28,7 @@ WORK = 2000.0  # seconds for which a boot, a resync or a shutdown is awaited
 BACK = 10.0  # seconds for which the guest must write. The others start meanwhile
 LOOK = 0.5
 COMPARISON = re.compile(r"kc-resolve( \w+)*")  # it only shows the copies
+OTHER_HALF = re.compile(r"\(there is no ssh\); type on (node\d): (.*)")
 PEER_MUST_BE_OFF = re.compile("is off for sure|seen that it is off")
 
 
@@ -160,7 +161,10 @@ class Administrator:
         world.judge.excused.update(splits)  # Exception "chosen split"
         prefix = f"{command.split()[0]}: "
         errors = [line.removeprefix(prefix) for _, _, line in world.lines[before:] if line.startswith(prefix)]
-        return output.getvalue() + machine.config.names.put("\n".join(errors))
+        text = output.getvalue() + machine.config.names.put("\n".join(errors))
+        if (half := OTHER_HALF.search(text)) and self._can_log_in(half[1]):  # a real kc-resolve does that by ssh
+            faults.typed(world, world.machines[half[1]], tuple(half[2].split()), accepts_loss=is_warned)
+        return text
 
     def _wait(self) -> None:
         world, began, runs = self.world, self.world.now, History(self.world)

@@ -320,6 +320,7 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
     if force.typed or force.stopped or not world.all_run():
         _take_back(world, force)
     end, latest, flapping_ends = world.now + HEAL, world.now + WORK, world.now + HEAL + FLAPPING
+    has_chosen = False
     while not world.judge.found and (world.is_at_work() or not (world.all_run() and world.healthy())):
         pass_time(world, 1.0)
         if world.is_at_work():
@@ -331,6 +332,8 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
         if end < world.now < flapping_ends and _topics(world) - {"reset"} == {"restless"}:
             pass_time(world, flapping_ends - world.now)
+        elif world.now > end and not has_chosen and _choose_the_copy_that_ran(world):
+            end, has_chosen = world.now + HEAL, True
         elif world.now > end:
             if not world.judge.excused and not _only_failback_failed(world):
                 world.violated(f"not healthy {HEAL:g} s after the last repair: {problems(world)}")
@@ -339,6 +342,19 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         for side in mirror.sides.values():
             if not world.judge.found and not mirror.history.contains(side.content, mirror.history.acknowledged):
                 world.violated(f"{mirror.name}: {side.node} lacks an acknowledged write")
+
+
+def _choose_the_copy_that_ran(world: World) -> bool:
+    """Exception "hung promotion": a person discards the copy that has refused its resync. No write may be lost."""
+    hung = [machine for node, machine in world.machines.items() if world.truth.disk_hangs[node].spans]
+    refused = [(machine, vm) for machine in hung for vm, mirror in world.mirrors.items()
+               if machine.var.peek(f"ahead/{vm}") is not None
+               and (drbd := mirror.sides[machine.name].drbd()) and drbd.disk == "Outdated"]
+    for machine, vm in refused:
+        for node in (machine.name, machine.peer):
+            argv = ("kc-resolve", "--here", "--yes", "--keep", machine.peer, vm)
+            faults.typed(world, world.machines[node], argv, accepts_loss=False)
+    return bool(refused)
 
 
 def _only_failback_failed(world: World) -> bool:

@@ -105,6 +105,11 @@ def test_no_write_is_lost_if_the_copy_of_a_hung_promotion_is_discarded():
 
 
 @pytest.mark.hours
+def test_guests_return_after_a_node_has_hung_in_its_fence_command():
+    assert searched(FENCED, [(0, "hang node2"), (3.7, "hang node1")])[0] == ""
+
+
+@pytest.mark.hours
 def test_guests_return_after_a_confirmation_has_let_the_last_node_power_off():
     steps = [(0, "boot node2 115"), (0, "shut down node1"), (25.9, "hang node2")]
     assert searched(DATABASE, steps) == ("", 3 * ["ended"])

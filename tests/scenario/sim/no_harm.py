@@ -221,6 +221,8 @@ class NoHarm:
         silent = self.truth.silent[machine.name]
         if not (silent.lately or silent.seconds(took)):
             self._violated(f"{machine.name} is fenced, though it answers")
+        if self.truth.beats[machine.peer].seconds(took) < took - self.world.machines[machine.peer].config.deadtime:
+            return  # Exception "stays off": the peer has hung since the command began, and so doubts its copies
         self._must_help(machine, "fenced")
         if machine.is_booting:
             self._must_beat_its_boot(machine, self.world.now - self.retries[machine.peer][0])

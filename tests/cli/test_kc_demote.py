@@ -7,6 +7,13 @@ from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode
 
 
+@pytest.mark.parametrize(("outgoing", "status"), [("gone", 0), ("over", 1)])
+def test_disk_of_a_guest_that_has_migrated_from_its_home_is_an_orphan(node: FakeNode, outgoing, status) -> None:
+    node.drbd("web1", "Connected Primary/Primary UpToDate/UpToDate r")
+    node.facts({"local/outgoing/web1": outgoing})
+    assert node.call("kc-demote", "--orphan", "web1").returncode == status
+
+
 def test_demote_with_orphan_option_refuses_while_the_guest_runs(node: FakeNode) -> None:
     node.drbd("web1", PRIMARY)
     node.facts({"local/running/web1": ""})

@@ -166,7 +166,8 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
 def orphan(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """A primary disk on which no guest runs or is about to run."""
     busy = vm.me.running or vm.me.incoming or vm.frozen or vm.rewriting
-    return vm.primary and not busy and not awaits_guest(decision, node, vm)
+    has_migrated = vm.me.outgoing == LEFT  # it stays paused on the peer until this disk is secondary
+    return vm.primary and not busy and (has_migrated or not awaits_guest(decision, node, vm))
 
 
 def awaits_guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:

@@ -1,7 +1,6 @@
 """A person who finds a guest out of service, and does only what kc-status and the commands print.
 
 Each way out is tried in its own copy of the pair. It must bring the guest back within three steps.
-One look at the copies with kc-resolve is no step, if the choice of a copy follows.
 """
 
 from __future__ import annotations
@@ -27,7 +26,8 @@ PATIENCE = 45.0  # seconds without an event, after which a step has not helped
 WORK = 2000.0  # seconds for which a boot, a resync or a shutdown is awaited
 BACK = 10.0  # seconds for which the guest must write. The others start meanwhile
 LOOK = 0.5
-COMPARISON = re.compile(r"kc-resolve( \w+)*")  # it only shows the copies
+DISPUTE = "disagree about which copy is newer"
+CHOICE = 2  # steps: kc-resolve shows the copies, and then keeps one
 OTHER_HALF = re.compile(r"\(there is no ssh\); type on (node\d): (.*)")
 PEER_MUST_BE_OFF = re.compile("is off for sure|seen that it is off")
 
@@ -68,9 +68,8 @@ class Administrator:
         if not ways:
             return self._stuck("nothing names a next step")
         lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
-        has_compared = any(COMPARISON.fullmatch(way.command) for way in self.taken) and any(
-            "--keep" in way.command for way in (*self.taken, *ways))
-        if len(self.taken) >= STEPS + lacks_memory + has_compared + self.has_shut_down:
+        must_choose = any(DISPUTE in way.text for way in (*self.taken, *ways))  # Exception "hung promotion"
+        if len(self.taken) >= STEPS + lacks_memory + self.has_shut_down + CHOICE * must_choose:
             return self._stuck("a guest is still out after three steps")
         ends = [end for way in {str(way): way for way in ways}.values() if (end := apart(partial(self._take, way)))]
         return max(ends, key=lambda end: end.is_unsafe, default=None)

@@ -92,11 +92,12 @@ class NoHarm:
         if guest.status == "inmigrate" or (twin and twin.status != "inmigrate") or obeys:
             return
         since_kill = self.world.now - max(self.kills[vm], default=-inf)
+        was_silent = any(map(self._seemed_dead, self.world.machines))
         if since_kill == 0 or (machine.units.target_stopping and guest in self.pressed):  # Exception "shutdown"
             return
         if guest.status == "running":
             self._judge_stop(guest, "loses its power")
-        elif since_kill > PASSING and not (self._seemed_dead(machine.peer) or self._has_just_booted(machine.peer)):
+        elif since_kill > PASSING and not (was_silent or self._has_just_booted(machine.peer)):
             self._judge_stop(guest, "loses the last copy of its memory")
 
     def booted(self, machine: Machine, vm: str) -> None:

@@ -83,7 +83,8 @@ class Administrator:
         self.has_shut_down |= was_leaving and not machine.on  # Exception "shutdown"
         if wrong := next(iter(world.judge.found), "") or self._broken_limit(way, began):
             return self._stuck(wrong, is_unsafe=True)
-        if is_served(world, self.vm):
+        has_split = world.judge.excused and all(map(is_awake, world.machines.values()))  # Exception "chosen split"
+        if is_served(world, self.vm) or has_split:
             return None
         ways = self._possible(advice.offered(output, way.node, self.vm))
         must_name_the_next = way.command.startswith(("kc-fence", "kc-resolve")) and machine.life is life

@@ -24,6 +24,7 @@ class Service:
         self.off: set[str] = set()  # VMs that have switched themselves off
         self.wanted: dict[str, History] = defaultdict(lambda: History(world))
         self.offline: dict[str, History] = defaultdict(lambda: History(world))
+        self.frozen: dict[str, History] = defaultdict(lambda: History(world))
         self.neglected: dict[tuple[str, str], History] = defaultdict(lambda: History(world))
         self.asked = 0.0
         self.green: set[tuple[str, str]] = set()  # node and VM, at the last call
@@ -37,6 +38,7 @@ class Service:
             is_stopped = any(stopped(machine, vm) for machine in machines if machine.units.target)
             self.wanted[vm].note(vm not in self.off and not is_stopped)
             self.offline[vm].note(not any(map(_carries_traffic, hosts)))
+            self.frozen[vm].note(any(drbd.frozen for host in hosts if (drbd := host.guests[vm].side.drbd())))
             for node, machine in world.machines.items():
                 neglected = self.neglected[node, vm]
                 neglected.note(machine in hosts and self.wanted[vm].holds and self._should_leave(machine, vm))
@@ -70,8 +72,8 @@ class Service:
         watched = [min(truth.disk_hangs[node].lasted, truth.beats[node].lasted) for node in self.world.machines]
         watched += [truth.qemu_hangs[node, vm].lasted for node in self.world.machines]
         # a disk shows its hang only once its guest writes again
-        has_woken = any(truth.disk_hangs[node].holds and not truth.qemu_hangs[node, vm].holds
-                        and truth.qemu_hangs[node, vm].seconds(HANG_KNOWN) for node in self.world.machines)
+        has_woken = any(truth.disk_hangs[node].holds and not pause.holds and pause.seconds(HANG_KNOWN)
+                        for node in self.world.machines for pause in (truth.qemu_hangs[node, vm], self.frozen[vm]))
         return has_woken or 0 < max(watched) < HANG_KNOWN
 
     def _should_leave(self, machine: Machine, vm: str) -> bool:

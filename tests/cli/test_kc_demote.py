@@ -57,6 +57,7 @@ def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_
     ("WFConnection Secondary/Unknown UpToDate/DUnknown", "A0", None, True),
     ("WFConnection Secondary/Unknown UpToDate/DUnknown", "A0", "", False),
     ("WFConnection Secondary/Unknown UpToDate/DUnknown", "0", None, False),
+    ("WFConnection Secondary/Unknown UpToDate/Inconsistent", "A0", None, False),
     ("WFConnection Secondary/Unknown Outdated/DUnknown", "A0", None, False)])
 def test_demote_during_a_shutdown_moves_ahead_to_the_copies_that_got_the_writes(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, other, previous, yields, is_ahead) -> None:

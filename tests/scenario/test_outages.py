@@ -99,6 +99,15 @@ def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
 
 
 @pytest.mark.hours
+@on(8)
+def test_copy_that_has_refused_a_resync_survives_the_reboot_of_its_peer(pair):
+    pair.play("hang disk node1 web2", 4, "hang node2", 60, "wake node2", 90, "wake disk node1", 200)
+    pair.play("type node1 kc-standby on", 60, "reboot node2", 200)
+    assert pair.world.mirrors["web2"].sides["node1"].drbd().disk == "Outdated"
+    assert "disagree about which copy is newer" in pair.type("node2", "kc-status")[1]
+
+
+@pytest.mark.hours
 def test_no_write_is_lost_if_the_copy_of_a_hung_promotion_is_discarded():
     steps = [(0, "hang disk node2 web1"), (7, "power off node1"), (135, "power on node1"), (12, "wake disk node2")]
     assert searched(0, steps) == ("", [])

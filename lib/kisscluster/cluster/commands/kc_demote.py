@@ -50,7 +50,9 @@ def is_newer(call: Call, name: str, disk: Drbd) -> bool:
     """This copy has writes that the peer's lacks. The peer may have gone off since its disk failed."""
     if disk.connected:
         return disk.serves_peer and (disk.only_copy or has_own_writes(call, name))
-    return disk.disk == "UpToDate" and not call.run.has(Run.YIELDS / name) and has_own_writes(call, name)
+    # The source of a refused resync has the same identifiers, but it knows the peer's copy as Inconsistent
+    is_alone = (disk.disk, disk.peer_disk) == ("UpToDate", "DUnknown")
+    return is_alone and not call.run.has(Run.YIELDS / name) and has_own_writes(call, name)
 
 
 def mark_failed_disks(call: Call, name: str) -> None:

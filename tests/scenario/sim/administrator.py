@@ -68,7 +68,8 @@ class Administrator:
         if not ways:
             return self._stuck("nothing names a next step")
         lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
-        must_choose = any(DISPUTE in way.text for way in (*self.taken, *ways))  # Exception "hung promotion"
+        has_hung = any(hang.spans for hang in self.world.truth.disk_hangs.values())  # Exception "hung promotion"
+        must_choose = has_hung and any(DISPUTE in way.text for way in (*self.taken, *ways))
         if len(self.taken) >= STEPS + lacks_memory + self.has_shut_down + CHOICE * must_choose:
             return self._stuck("a guest is still out after three steps")
         ends = [end for way in {str(way): way for way in ways}.values() if (end := apart(partial(self._take, way)))]

@@ -176,7 +176,8 @@ class NoHarm:
             return "the fault has not lasted a minute"
         if not truth.would_help[machine.peer, vm].lately:
             return "that does not help"
-        if guest.spoiled:  # Exception "no time": the next attempt may fail in the same way
+        # Exception "no time": an attempt has failed during this fault, and the next may fail in the same way
+        if any(self.world.clock.now - began <= lasted for began in guest.spoiled for lasted, _ in times):
             return ""
         return "it could migrate in time" if self._could_migrate(guest, min(left)) else ""
 

@@ -72,9 +72,12 @@ class Service:
         watched = [min(truth.disk_hangs[node].lasted, truth.beats[node].lasted) for node in self.world.machines]
         watched += [truth.qemu_hangs[node, vm].lasted for node in self.world.machines]
         # a disk shows its hang only once its guest writes again
-        has_woken = any(truth.disk_hangs[node].holds and not pause.holds and pause.seconds(HANG_KNOWN)
-                        for node in self.world.machines for pause in (truth.qemu_hangs[node, vm], self.frozen[vm]))
-        return has_woken or 0 < max(watched) < HANG_KNOWN
+        has_woken = any(truth.disk_hangs[node].holds and not truth.qemu_hangs[node, vm].holds
+                        and truth.qemu_hangs[node, vm].seconds(HANG_KNOWN) for node in self.world.machines)
+        frozen = self.frozen[vm]
+        has_thawed = any(hang.holds and not frozen.holds and hang.lasted - frozen.seconds(hang.lasted) < HANG_KNOWN
+                         for hang in truth.disk_hangs.values())
+        return has_woken or has_thawed or 0 < max(watched) < HANG_KNOWN
 
     def _should_leave(self, machine: Machine, vm: str) -> bool:
         world, truth, peer = self.world, self.world.truth, self.world.machines[machine.peer]

@@ -162,7 +162,7 @@ class NoHarm:
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
-            hopeless |= not self.world.machines[machine.peer].can_start(vm)
+            hopeless |= truth.cannot_start[machine.peer, vm].lately  # Exception "news"
             hopeless |= machine.run.full or guest.side.peer.broken
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""

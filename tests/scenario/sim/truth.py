@@ -65,6 +65,7 @@ class Truth:
         self.missing_disks = histories()  # while the node works, and could notice that
         self.qemu_hangs = histories()
         self.could_run = histories()  # the guest could boot there, and would have a LAN
+        self.cannot_start = histories()  # it lacks the memory for the guest, or its QEMU fails there
         self.would_help = histories()  # likewise, unless a disk there is known to hang
         self.blocked = histories()  # a fault keeps the guest from migrating away from there
         self.resyncs = History(world)
@@ -96,6 +97,7 @@ class Truth:
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
                 self.could_run[node, vm].note(serves and is_good and machine.can_start(vm))
+                self.cannot_start[node, vm].note(not machine.can_start(vm))
                 self.would_help[node, vm].note(helps and is_good)
                 self.blocked[node, vm].note(stuck or not takes or not (is_good_there or vm in syncing))
                 self.failed_disks[node, vm].note(world.mirrors[vm].sides[node].broken)

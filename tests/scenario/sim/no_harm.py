@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from tests.scenario.sim.deadlines import stopped
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import NARROW, RECENT, Guest
-from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_awake, is_closed, works
+from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_awake, is_closed, stall, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -268,7 +268,7 @@ class NoHarm:
         waiting = [vm for vm, wrote in world.judge.writes.items() if world.now - wrote.get(peer.name, -inf) > RECENT]
         # A fence command cannot be taken back when the node wakes
         waiting += [vm for (vm, node), began in world.judge.began.items()
-                    if node == peer.name and what == "fenced" and world.now - began < world.pace.fencing]
+                    if node == peer.name and what == "fenced" and world.now - began < world.pace.fencing + stall(world)]
         able = works(peer) and has_lan(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance")
         # Exception "no room"
         able &= not waiting or any(peer.has_room_for(vm) if what == "reset" else peer.rehearsals.get(vm) != "fails"

@@ -44,8 +44,7 @@ class History:
     @property
     def lately(self) -> bool:
         """It is true, or the nodes need not know yet that it has ended."""
-        stalled = self.world.held and self.world.now - self.world.held < KNOWN
-        return self.holds or self.seconds(KNOWN + (STALLED if stalled else 0.0)) > 0
+        return self.holds or self.seconds(KNOWN + stall(self.world)) > 0
 
 
 class Truth:
@@ -115,6 +114,11 @@ class Truth:
 
     def calm_for(self, seconds: float) -> bool:
         return self.world.clock.now - self.last_fault > seconds
+
+
+def stall(world: World) -> float:
+    """By how many seconds the facts of a command may be older than usual, because it has just stood still."""
+    return STALLED if world.held and world.now - world.held < KNOWN else 0.0
 
 
 def is_awake(machine: Machine) -> bool:

@@ -155,7 +155,8 @@ class NoHarm:
         if machine.config.failback == "restart" and self.world.home(vm) == machine.peer:
             return ""
         hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
-        if hangs_itself and guest.memory is not None and guest.status == "paused":  # Exception "hung guest"
+        cannot_resume = hangs_itself or truth.full_run[machine.name].lasted >= PASSING
+        if cannot_resume and guest.memory is not None and guest.status == "paused":  # Exception "hung guest"
             return ""
         is_unmovable = hangs_itself or len(self.kills[vm]) + len(guest.spoiled) >= ATTEMPTS
         if is_unmovable and truth.closed[machine.name].lately:  # Exception "unmovable"

@@ -59,6 +59,7 @@ class Truth:
         self.silent = histories()  # its peer can get no answer from it
         self.stranded = histories()  # it has no LAN, and its peer has one
         self.closed = histories()  # it takes no guests, and waiting does not change that
+        self.full_run = histories()
         self.disk_hangs = histories()
         self.failed_disks = histories()
         self.missing_disks = histories()  # while the node works, and could notice that
@@ -83,6 +84,7 @@ class Truth:
             self.beats[node].note(is_awake(machine) and machine.daemon is not None)
             self.stranded[node].note(lan[machine.peer] and not lan[node])
             self.closed[node].note(is_closed(machine))
+            self.full_run[node].note(machine.on and machine.run.full)
             self.disk_hangs[node].note(any(side.backing.troubled for side in machine.sides()))
             ready = lan[node] and works(machine) and not machine.units.target_stopping
             serves = ready and not machine.disk_troubled

@@ -262,7 +262,10 @@ class NoHarm:
             has_room = self.world.machines[machine.peer].has_room_for(vm)
             if healthy and had_time and has_room and guest not in self.pressed:
                 self._violated(f"{vm} crashes in the reset of {machine.name}, though it could have left or shut down")
-        self._must_help(machine, "reset")
+        # Exception "silence": the reset ends an old instance of a guest that the peer runs
+        frozen = [vm for vm, guest in machine.guests.items() if (drbd := guest.side.drbd()) and drbd.frozen]
+        if not any(machine.peer in self.world.judge.running(vm) for vm in frozen):
+            self._must_help(machine, "reset")
 
     def _must_help(self, machine: Machine, what: str) -> None:
         world, peer = self.world, self.world.machines[machine.peer]

@@ -201,3 +201,7 @@ def test_guest_migrates_if_both_configurations_were_edited_just_before_the_reboo
 
 def test_guest_migrates_if_run_is_full_for_a_moment_when_the_reboot_begins():
     assert play("reboot node1", "fill run node1", 0.4, "free run node1", 20, has_migrated) == (all_on("node2"), [])
+
+
+def test_guest_migrates_if_run_was_full_before_the_reboot_and_has_room_again():
+    assert play("fill run node1", 2, "reboot node1", 0.4, "free run node1", 20, has_migrated) == (all_on("node2"), [])

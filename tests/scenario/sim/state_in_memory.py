@@ -90,6 +90,10 @@ class StateInMemory(State):
             self._set(name, "")
         self.flagged(name)
 
+    def create_empty(self, name: str) -> None:
+        """As touch(1) does. An empty file needs no room on a tmpfs."""
+        self._set(name, "")
+
     def _room(self, name: str) -> None:
         if self.full:
             raise OSError(28, "No space left on device", self.path(name))

@@ -63,12 +63,17 @@ class Messages:
         return any(self.world.truth.qemu_hangs[node, vm].holds and machine.units.vm[vm].state == "deactivating"
                    for node, machine in self.world.machines.items())
 
+    def _is_hidden(self, vm: str) -> bool:
+        """Its node can neither send a message nor tell the peer. The peer's alarm about that node is open."""
+        return any(vm in machine.guests and machine.system_disk_hangs and not self.world.truth.beats[node].holds
+                   and (machine.peer, f"peer.{node}") in self.open for node, machine in self.world.machines.items())
+
     def _is_reported(self, vm: str) -> bool:
         """An open alarm names the guest. If the guest has only lost its network, one about the network will do.
 
         A node without facts can only report that.
         """
-        if any(key.startswith("facts.") for _, key in self.open):  # Exception "mute"
+        if any(key.startswith("facts.") for _, key in self.open) or self._is_hidden(vm):  # Exception "mute"
             return True
         writes = self.world.now - self.world.judge.last[vm] < REPORTED
         return any(writes or key.endswith(f".{vm}") or vm in message.subject.partition("; down: ")[2]

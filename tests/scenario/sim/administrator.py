@@ -54,6 +54,7 @@ class Administrator:
         self.repairs = [line.replace("replace", "mend") for line in repairs]
         self.taken: list[Way] = []
         self.has_shut_down = False  # a step has let a node complete its shutdown, so that one more node is off
+        self.has_forced = False  # a step has accepted the loss of what a peer without power wrote last
 
     def attend(self) -> Stuck | None:
         self.world.harm.strict = self.world.deadlines.strict = self.world.planned.only = False  # a person acts now
@@ -84,7 +85,8 @@ class Administrator:
         self.has_shut_down |= was_leaving and not machine.on  # Exception "shutdown"
         if wrong := next(iter(world.judge.found), "") or self._broken_limit(way, began):
             return self._stuck(wrong, is_unsafe=True)
-        has_split = world.judge.excused and all(map(is_awake, world.machines.values()))  # Exception "chosen split"
+        # Exception "chosen split"
+        has_split = (world.judge.excused or self.has_forced) and all(map(is_awake, world.machines.values()))
         if is_served(world, self.vm) or has_split:
             return None
         ways = self._possible(advice.offered(output, way.node, self.vm))
@@ -153,6 +155,7 @@ class Administrator:
                 if is_warned and vm in way.text:  # the command itself may name no guest
                     world.judge.accepted(vm)
         peer = world.machines[machine.peer]
+        self.has_forced |= "--keep" in command and is_warned and not peer.on
         splits = [vm for vm in world.judge.loss_accepted if not peer.on and peer.var.peek(f"ahead/{vm}") is not None]
         world.log(way.node, f"== type {way.node} {command}")
         before = len(world.lines)

@@ -54,6 +54,7 @@ class Administrator:
         self.repairs = [line.replace("replace", "mend") for line in repairs]
         self.taken: list[Way] = []
         self.has_shut_down = False  # a step has let a node complete its shutdown, so that one more node is off
+        self.still_waits = False  # the last command waits for a disk, and so cannot name the next step
         self.has_forced = False  # a step has accepted the loss of what a peer without power wrote last
 
     def attend(self) -> Stuck | None:
@@ -91,7 +92,7 @@ class Administrator:
             return None
         ways = self._possible(advice.offered(output, way.node, self.vm))
         must_name_the_next = way.command.startswith(("kc-fence", "kc-resolve")) and machine.life is life
-        if not must_name_the_next or (not ways and "kc-status" in output):
+        if not must_name_the_next or self.still_waits or (not ways and "kc-status" in output):
             ways = self._read_status()
         return self._try_each(ways)
 
@@ -161,7 +162,8 @@ class Administrator:
         before = len(world.lines)
         with redirect_stdout(StringIO()) as output:
             for line in command.split(" && "):
-                faults.typed(world, machine, tuple(line.split()), accepts_loss=is_warned)
+                status = faults.typed(world, machine, tuple(line.split()), accepts_loss=is_warned)
+                self.still_waits = status is None and machine.disk_troubled  # Exception "hung promotion"
         world.judge.excused.update(splits)  # Exception "chosen split"
         prefix = f"{command.split()[0]}: "
         errors = [line.removeprefix(prefix) for _, _, line in world.lines[before:] if line.startswith(prefix)]

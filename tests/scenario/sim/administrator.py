@@ -55,7 +55,7 @@ class Administrator:
         self.taken: list[Way] = []
         self.has_shut_down = False  # a step has let a node complete its shutdown, so that one more node is off
         self.still_waits = False  # the last command waits for a disk, and so cannot name the next step
-        self.has_forced = False  # a step has accepted the loss of what a peer without power wrote last
+        self.has_forced = False  # a step has given up the writes of a peer that is off, but the guest lacks memory
 
     def attend(self) -> Stuck | None:
         self.world.harm.strict = self.world.deadlines.strict = self.world.planned.only = False  # a person acts now
@@ -156,14 +156,16 @@ class Administrator:
                 if is_warned and vm in way.text:  # the command itself may name no guest
                     world.judge.accepted(vm)
         peer = world.machines[machine.peer]
-        self.has_forced |= "--keep" in command and is_warned and not peer.on
         splits = [vm for vm in world.judge.loss_accepted if not peer.on and peer.var.peek(f"ahead/{vm}") is not None]
         world.log(way.node, f"== type {way.node} {command}")
         before = len(world.lines)
         with redirect_stdout(StringIO()) as output:
             for line in command.split(" && "):
                 status = faults.typed(world, machine, tuple(line.split()), accepts_loss=is_warned)
-                self.still_waits = status is None and machine.disk_troubled  # Exception "hung promotion"
+        # Exception "hung promotion"
+        self.still_waits = status is None and world.mirrors[self.vm].sides[way.node].backing.hangs
+        has_given_up = status == 0 and "--keep" in command and is_warned and not peer.on
+        self.has_forced |= has_given_up and self.vm in way.text and not machine.has_room_for(self.vm)
         world.judge.excused.update(splits)  # Exception "chosen split"
         prefix = f"{command.split()[0]}: "
         errors = [line.removeprefix(prefix) for _, _, line in world.lines[before:] if line.startswith(prefix)]

@@ -75,8 +75,8 @@ class Service:
         has_woken = any(truth.disk_hangs[node].holds and not truth.qemu_hangs[node, vm].holds
                         and truth.qemu_hangs[node, vm].seconds(HANG_KNOWN) for node in self.world.machines)
         frozen = self.frozen[vm]
-        has_thawed = any(hang.holds and not frozen.holds and hang.lasted - frozen.seconds(hang.lasted) < HANG_KNOWN
-                         for hang in truth.disk_hangs.values())
+        has_thawed = any(not frozen.holds and frozen.seconds(hang.lasted) > max(0.0, hang.lasted - HANG_KNOWN)
+                         for hang in truth.disk_hangs.values() if hang.holds)
         return has_woken or has_thawed or 0 < max(watched) < HANG_KNOWN
 
     def _should_leave(self, machine: Machine, vm: str) -> bool:

@@ -61,6 +61,7 @@ class Machine:
         self.rehearsals: dict[str, str] = {}  # by guest: times out, fails or passes
         self.upsmon_conf: str = ""
         self.boot_time = 0.0  # seconds, for a server; 0: the quick boot of `Pace`
+        self.guests: dict[str, Guest] = {}
         self.resets = 0
         self.looks = 0
         self.var = StateOnDisk(self.wall, lambda: self.now, self.clock.sleep, self._var_changed)
@@ -92,7 +93,7 @@ class Machine:
         self.var.locks.clear()
         for side in self.sides():
             side.missing = side.is_late
-        self.guests: dict[str, Guest] = {}
+        self.guests = {}
         self.links: deque[tuple[float, str]] = deque(maxlen=32)  # what stood in that file, from when on
         self.logged: dict[str, str] = {}  # the last line about each subject since it booted
         self.bell: Any = None

@@ -65,8 +65,9 @@ class Messages:
 
     def _is_hidden(self, vm: str) -> bool:
         """Its node can neither send a message nor tell the peer. The peer's alarm about that node is open."""
-        return any(vm in machine.guests and machine.system_disk_hangs and not self.world.truth.beats[node].holds
-                   and (machine.peer, f"peer.{node}") in self.open for node, machine in self.world.machines.items())
+        hosts = [machine for machine in self.world.machines.values() if machine.on and vm in machine.guests]
+        return any(host.system_disk_hangs and not self.world.truth.beats[host.name].holds
+                   and (host.peer, f"peer.{host.name}") in self.open for host in hosts)
 
     def _is_reported(self, vm: str) -> bool:
         """An open alarm names the guest. If the guest has only lost its network, one about the network will do.

@@ -368,10 +368,9 @@ class Machine:
 
     def failed(self, vm: str) -> None:
         """kc-vm-failed@VM."""
-        with suppress(OSError):
-            self.run.write(f"local/failed/{vm}", "")
-            self.run.remove(f"local/running/{vm}")
-            self.run.flag("wake/failover")
+        self.run.write(f"local/failed/{vm}", "")
+        self.run.remove(f"local/running/{vm}")
+        self.run.flag("wake/failover")
 
     def handler(self, side: Side, name: str, done: Callable[[int], object]) -> None:
         """One of DRBD's handlers, called by the kernel."""

@@ -60,7 +60,8 @@ class StateInMemory(State):
     def write(self, name: str, text: str) -> bool:
         if self.peek(name) == text:
             return False
-        self._room(name)
+        if text:  # an empty file needs no room on a tmpfs
+            self.need_room(name)
         self.writable()
         self.pause(name)
         self._set(name, text)
@@ -86,15 +87,10 @@ class StateInMemory(State):
         """In one step, as with O_EXCL."""
         self.pause(name)
         if self.peek(name) is None:
-            self._room(name)
             self._set(name, "")
         self.flagged(name)
 
-    def create_empty(self, name: str) -> None:
-        """As touch(1) does. An empty file needs no room on a tmpfs."""
-        self._set(name, "")
-
-    def _room(self, name: str) -> None:
+    def need_room(self, name: str) -> None:
         if self.full:
             raise OSError(28, "No space left on device", self.path(name))
 

@@ -229,6 +229,7 @@ class NoHarm:
             return  # Exception "stays off": the peer has hung since the command began, and so doubts its copies
         if self.truth.beats[machine.name].holds and machine.now - machine.began < took + KNOWN:
             self.fenced_after_boot[machine.name] = self.world.now
+            return  # Exception "stays off": its first heartbeats void the proof
         self._must_help(machine, "fenced")
         if machine.is_booting:
             self._must_beat_its_boot(machine, self.world.now - self.retries[machine.peer][0])

@@ -135,7 +135,9 @@ class Deadlines:
             # A node cannot demote a disk that hangs. hangs.py demands its reset.
             # Exception "shutdown"
             crashed = peer.on and peer.units.leaving and peer.units.vm[vm].state == "auto-restart"
-            peer_keeps_disk = peer.on and (side.peer.backing.hangs or crashed) and drbd.peer_role == "Primary"
+            waits_for_space = peer.run.full and peer.name == world.home(vm)  # Exception "full /run"
+            cannot_demote = side.peer.backing.hangs or crashed or waits_for_space
+            peer_keeps_disk = peer.on and cannot_demote and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
             waited = asked and self.hear_each_other() and world.truth.missing_disks[peer.name, vm].lasted > LATE_DISK

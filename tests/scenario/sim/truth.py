@@ -56,6 +56,8 @@ class Truth:
         def histories() -> defaultdict[object, History]:
             return defaultdict(lambda: History(world))
         self.beats = histories()  # its kc-heartbeat runs
+        self.heart_stands = histories()  # its kc-heartbeat has ended, or stands still
+        self.heart_stalls: dict[str, float] = {}  # node: until when
         self.silent = histories()  # its peer can get no answer from it
         self.stranded = histories()  # it has no LAN, and its peer has one
         self.closed = histories()  # it takes no guests, and waiting does not change that
@@ -82,6 +84,8 @@ class Truth:
         for node, machine in world.machines.items():
             self.silent[node].note(apart or not is_awake(machine) or not machine.answers_pings)
             self.beats[node].note(is_awake(machine) and machine.daemon is not None)
+            heart = machine.units.heartbeat if machine.on else None
+            self.heart_stands[node].note(not heart or heart.paused or world.now < self.heart_stalls.get(node, -inf))
             self.stranded[node].note(lan[machine.peer] and not lan[node])
             self.closed[node].note(is_closed(machine))
             self.full_run[node].note(machine.on and machine.run.full)

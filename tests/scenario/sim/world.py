@@ -199,6 +199,8 @@ class World:
             seconds += self.rng.choice((0.001, 0.05, 0.3, 1.2))
         if seconds:
             self.held = max(self.held, self.now + seconds)
+            if task.program == "kc-heartbeat":
+                self.truth.heart_stalls[task.owner.name] = self.now + seconds
             self.clock.sleep(seconds)
             if task.program == "kc-heartbeat" and seconds > 1:
                 self.deadlines.sound.pop(task.owner.name, None)  # it stalled, and reports that

@@ -321,7 +321,7 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         _take_back(world, force)
     end, latest, flapping_ends = world.now + HEAL, world.now + WORK, world.now + HEAL + FLAPPING
     has_chosen = False
-    while not world.judge.found and (world.is_at_work() or not (world.all_run() and world.healthy())):
+    while not (world.judge.found or _has_healed(world)):
         pass_time(world, 1.0)
         if world.is_at_work():
             end = min(latest, world.now + HEAL)
@@ -330,11 +330,13 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
             for side in mirror.sides.values():
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
-        if end < world.now < flapping_ends and _topics(world) - {"reset"} == {"restless"}:
+        if world.now <= end or _has_healed(world):
+            continue
+        if world.now < flapping_ends and _topics(world) - {"reset"} == {"restless"}:
             pass_time(world, flapping_ends - world.now)
-        elif world.now > end and not has_chosen and _choose_the_copy_that_ran(world):
+        elif not has_chosen and _choose_the_copy_that_ran(world):
             end, has_chosen = world.now + HEAL, True
-        elif world.now > end:
+        else:
             if not world.judge.excused and not _only_failback_failed(world):
                 world.violated(f"not healthy {HEAL:g} s after the last repair: {problems(world)}")
             return
@@ -342,6 +344,10 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         for side in mirror.sides.values():
             if not world.judge.found and not mirror.history.contains(side.content, mirror.history.acknowledged):
                 world.violated(f"{mirror.name}: {side.node} lacks an acknowledged write")
+
+
+def _has_healed(world: World) -> bool:
+    return not world.is_at_work() and world.all_run() and world.healthy()
 
 
 def _choose_the_copy_that_ran(world: World) -> bool:

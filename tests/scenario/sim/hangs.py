@@ -26,6 +26,7 @@ class Hangs:
         self.allowed: dict[str, float] = {}  # node: when nothing last stood against its reset
         self.overdue: dict[str, float] = {}  # node: when a disk had last hung for hang_timeout
         self.due: dict[str, float] = {}  # node: since when it has had to reset itself
+        self.sent: dict[str, float] = {}  # node: when a healthy guest was last migrating away
 
     def look(self) -> None:
         now = self.world.now
@@ -35,9 +36,12 @@ class Hangs:
                 self.overdue[name] = now
             if hangs and not self._objection(machine):
                 self.allowed[name] = now
+            if hangs and any(one.sending == "active" and not one.side.backing.troubled
+                             for one in machine.guests.values()):
+                self.sent[name] = now
             if not (hangs and self.allowed.get(name) == now and self._must_reset(machine)):
                 self.due.pop(name, None)
-            elif now - self.due.setdefault(name, now) > LATEST and self.world.deadlines.strict:
+            elif now - self.due.setdefault(name, now) > self._limit(machine) and self.world.deadlines.strict:
                 self.world.violated(f"{name} keeps a guest waiting for a disk that hangs")
 
     def reset(self, machine: Machine) -> None:
@@ -48,6 +52,11 @@ class Hangs:
             self.world.violated(f"{machine.name} was reset, and no disk had hung for hang_timeout")
         elif (why := self._objection(machine)) and not recently and not self.world.judge.excused:
             self.world.violated(f"{machine.name} was reset for its disk, though {why}")
+
+    def _limit(self, machine: Machine) -> float:
+        # Exception "reset": healthy guests get their time after a refusal, too
+        is_emptying = self.world.now - self.sent.get(machine.name, -99.0) <= UNHEARD
+        return LATEST + (machine.config.hang_timeout if is_emptying else 0.0)
 
     @staticmethod
     def _is_overdue(machine: Machine) -> bool:

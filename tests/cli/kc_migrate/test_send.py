@@ -40,6 +40,7 @@ def test_migrate_refuses_unless_the_guest_runs_here_and_the_peer_is_ready(
 def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None:
     begin_migration(node)
     peer_finishes(node, SECONDARY)
+    node.answer("systemctl", "stop", f"cp {node.run}/local/stopping/web1 {node.base}/seen-by-the-unit")
     with fake_qemu(node, sender("completed")) as fake, node.beating():
         done = node.call("kc-migrate", "--direct", "web1")
         assert done.returncode == 0, done
@@ -49,7 +50,8 @@ def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: 
         assert "pause-before-switchover" not in "".join(fake.asked)
     assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1",
                              *RESET_UNITS]
-    assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
+    assert (node.base / "seen-by-the-unit").exists()
+    assert not (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
 from tests.scenario.sim.planned_work import BOOT
-from tests.scenario.sim.truth import has_flag, works
+from tests.scenario.sim.truth import KNOWN, has_flag, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -209,7 +209,9 @@ class Deadlines:
             has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
             # Exception "stays off"
             awaits_boot = machine.units.leaving and self.world.truth.beats[machine.peer].seconds(BOOT)
-            may_wait = has_flag(machine, "maintenance") or (self.world.fences and awaits_boot)
+            died = self.world.now - self.world.truth.silent[machine.peer].lasted
+            was_stopping = machine.units.stops_at < died + KNOWN
+            may_wait = has_flag(machine, "maintenance") or (self.world.fences and (awaits_boot or was_stopping))
             if knows and has_quorum and not may_wait and not self._death_is_in_doubt():
                 return node
         return ""

@@ -54,7 +54,7 @@ class Hangs:
             self.world.violated(f"{machine.name} was reset for its disk, though {why}")
 
     def _limit(self, machine: Machine) -> float:
-        # Exception "reset": healthy guests get their time after a refusal, too
+        # Exception "reset": healthy guests get their time after a refusal, too. The refusal itself is not checked.
         is_emptying = self.world.now - self.sent.get(machine.name, -99.0) <= UNHEARD
         return LATEST + (machine.config.hang_timeout if is_emptying else 0.0)
 

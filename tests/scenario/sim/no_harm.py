@@ -234,7 +234,7 @@ class NoHarm:
             self._violated(f"{machine.name} is fenced, though it answers")
         if self.truth.beats[machine.peer].seconds(took) < took - self.world.machines[machine.peer].config.deadtime:
             return  # Exception "stays off": the peer has hung since the command began, and so doubts its copies
-        if self.truth.beats[machine.name].holds and machine.now - machine.began < took + KNOWN:
+        if not silent.holds and 0 < self.truth.beats[machine.name].lasted < took + stall(self.world):
             self.fenced_after_boot[machine.name] = self.world.now
             return  # Exception "stays off": its first heartbeats void the proof
         self._must_help(machine, "fenced")

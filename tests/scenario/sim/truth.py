@@ -101,6 +101,8 @@ class Truth:
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
+                twin = world.machines[machine.peer].guests.get(vm) if world.machines[machine.peer].on else None
+                stuck |= bool(twin and twin.stopped and twin.status == "inmigrate")
                 self.could_run[node, vm].note(serves and is_good and machine.can_start(vm))
                 self.cannot_start[node, vm].note(not machine.can_start(vm))
                 self.would_help[node, vm].note(helps and is_good)

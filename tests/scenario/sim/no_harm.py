@@ -234,7 +234,9 @@ class NoHarm:
             self._violated(f"{machine.name} is fenced, though it answers")
         if self.truth.beats[machine.peer].seconds(took) < took - self.world.machines[machine.peer].config.deadtime:
             return  # Exception "stays off": the peer has hung since the command began, and so doubts its copies
-        if not silent.holds and 0 < self.truth.beats[machine.name].lasted < took + stall(self.world):
+        stands, window = self.truth.heart_stands[machine.name], took + stall(self.world)
+        is_first_heard = not (stands.holds or silent.holds) and (stands.seconds(window) or silent.seconds(window))
+        if is_first_heard and machine.now - machine.began < took + KNOWN:
             self.fenced_after_boot[machine.name] = self.world.now
             return  # Exception "stays off": its first heartbeats void the proof
         self._must_help(machine, "fenced")

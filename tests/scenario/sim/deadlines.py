@@ -135,7 +135,7 @@ class Deadlines:
             # A node cannot demote a disk that hangs. hangs.py demands its reset.
             # Exception "shutdown"
             crashed = peer.on and peer.units.leaving and peer.units.vm[vm].state == "auto-restart"
-            # Exception "full /run"
+            # Exception "no space"
             waits_for_space = peer.run.full and peer.name == world.home(vm) and peer.units.vm[vm].state == "activating"
             cannot_demote = side.peer.backing.hangs or crashed or waits_for_space
             peer_keeps_disk = peer.on and cannot_demote and drbd.peer_role == "Primary"

@@ -300,7 +300,7 @@ def test_alarm_that_a_stop_has_ended_reports_no_recovery(pair):
 
 @on(0)
 def test_node_with_a_full_run_directory_reports_its_frozen_guest(pair):
-    pair.play("fill run node1", 5, "power off node2", 80)
+    pair.play("fill run node1", 5, "power off node2", 90)  # two ticks of kc-notify
     assert "web1: its writes are frozen" in pair.subjects("wrong")
 
 

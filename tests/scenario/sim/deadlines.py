@@ -9,7 +9,7 @@ from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
 from tests.scenario.sim.planned_work import BOOT
-from tests.scenario.sim.truth import KNOWN, has_flag, works
+from tests.scenario.sim.truth import has_flag, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -107,10 +107,7 @@ class Deadlines:
     def _decides(self, node: str) -> bool:
         """Does everything that decides work there?"""
         machine = self.world.machines[node]
-        heart = machine.units.heartbeat if machine.on else None
-        if heart is None or heart.paused or machine.system_disk_hangs:
-            return False
-        return not (machine.life.hung or machine.run.full or machine.units.target_stopping)
+        return works(machine) and not machine.units.target_stopping
 
     def _could_run(self, vm: str) -> str:
         """The node that knows that it holds the newest data, and that the guest belongs there."""
@@ -210,8 +207,7 @@ class Deadlines:
             has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
             # Exception "stays off"
             awaits_boot = machine.units.leaving and self.world.truth.beats[machine.peer].seconds(BOOT)
-            died = self.world.now - self.world.truth.silent[machine.peer].lasted
-            was_stopping = machine.units.stops_at < died + KNOWN
+            was_stopping = self.world.truth.was_stopping(node)
             may_wait = has_flag(machine, "maintenance") or (self.world.fences and (awaits_boot or was_stopping))
             if knows and has_quorum and not may_wait and not self._death_is_in_doubt():
                 return node

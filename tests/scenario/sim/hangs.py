@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.no_harm import ONE_REQUEST
+from tests.scenario.sim.truth import talks
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -83,8 +84,7 @@ class Hangs:
         wanted = [side for side in machine.sides() if world.service.wanted[side.mirror.name].holds]
         in_use = [side for side in wanted if (drbd := side.drbd()) and drbd.primary]
         waits = any(side.backing.waited > 2 * timeout for side in in_use)
-        heart = machine.units.heartbeat
-        beats = machine.daemon is not None and heart is not None and not (heart.paused or machine.life.hung)
+        beats = machine.daemon is not None and talks(machine)
         if not (timeout and waits and beats and world.mirrored() and world.deadlines.is_sound(peer.name)):
             return False
         marked = any(each.var.names("ahead") or _flag(each, "maintenance") for each in (machine, peer))

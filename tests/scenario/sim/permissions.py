@@ -9,6 +9,7 @@ from kisscluster.cluster.decide.facts import Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import may_go_alone
 from kisscluster.cluster.observe.state_files import node_facts, vm_facts
 from tests.scenario.language import NETWORKS, NODES
+from tests.scenario.sim.truth import talks
 
 if TYPE_CHECKING:
     from tests.scenario.sim.commands import SimCall
@@ -35,11 +36,6 @@ def _unbroken(machine: Machine) -> bool:
     return links is not None and links.unbroken
 
 
-def _talks(machine: Machine) -> bool:
-    heart = machine.units.heartbeat if machine.on else None
-    return heart is not None and not (heart.paused or machine.life.hung)
-
-
 class Permissions:
     """Never two for one guest, none for a stale copy; nobody takes its peer for dead because it is cut off itself."""
 
@@ -51,7 +47,7 @@ class Permissions:
 
     def look(self) -> None:
         world = self.world
-        awake = all(map(_talks, world.machines.values()))
+        awake = all(map(talks, world.machines.values()))
         for network in NETWORKS:
             if not (awake and world.networks.hear_each_other(network)):
                 self.message.pop(network, None)

@@ -117,6 +117,11 @@ class Truth:
         hangs = any(side.backing.hangs for side in self.world.machines[node].sides())
         return hangs and self.disk_hangs[node].lasted > HANG_KNOWN  # Exception "news"
 
+    def was_stopping(self, node: str) -> bool:
+        """Its shutdown already stopped the guests when it could know of its peer's silence."""
+        machine = self.world.machines[node]
+        return machine.units.stops_at < self.world.now - self.silent[machine.peer].lasted + KNOWN
+
     def disturbed(self) -> None:
         self.last_fault = self.world.clock.now
 
@@ -138,10 +143,15 @@ def stops_services(machine: Machine) -> bool:
     return machine.units.target_stopping and not machine.units.leaving
 
 
+def talks(machine: Machine) -> bool:
+    """Its kc-heartbeat runs."""
+    heart = machine.units.heartbeat if is_awake(machine) else None
+    return heart is not None and not heart.paused
+
+
 def works(machine: Machine) -> bool:
     """Its programs run, and can write their files."""
-    heart = machine.units.heartbeat if is_awake(machine) else None
-    return heart is not None and not (heart.paused or machine.run.full or machine.system_disk_hangs)
+    return talks(machine) and not (machine.run.full or machine.system_disk_hangs)
 
 
 def has_lan(machine: Machine) -> bool:

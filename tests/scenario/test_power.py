@@ -109,7 +109,7 @@ def test_the_pair_recovers_from_a_thousand_random_power_cuts() -> None:
         seen.update(happened)
     print(dict(seen))
     assert min(seen[name] for name in ("second cut", "low", "guests stopped", "switched off", "outlets cut")) >= 100
-    assert seen["fenced"], "no node was fenced while it booted"
+    assert not seen["fenced"], "a node was fenced, although a copy that is ahead needs no proof"
 
 
 BROKEN = {

@@ -85,7 +85,7 @@ def test_reset_inside_a_container_reboots_the_node_and_not_the_host(lab: Contain
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_killed_laboratory_leaves_no_process_or_mount_behind(number: signal.Signals) -> None:
     lab = subprocess.Popen([sys.executable, "-c", OTHER_LAB], cwd=build.CHECKOUT, stdout=subprocess.PIPE,
-                           stderr=subprocess.DEVNULL, start_new_session=True)
+                           env={**os.environ, "PYTHONPATH": "lib:."}, start_new_session=True)
     assert lab.stdout and lab.stdout.readline() == b"ready\n"
     assert processes_of(lab.pid)
     os.killpg(lab.pid, number)

@@ -176,6 +176,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = LEAVING
     if not node.links.member:
         pending = DUPLICATE
+    if _is_disputed(node, vm):
+        pending = "it waits until you choose a copy"
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
     waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
@@ -212,6 +214,10 @@ def _silent(node: NodeFacts) -> bool:
     return not node.alive and not node.stale and not node.links.starting and node.links.member
 
 
+def _is_disputed(node: NodeFacts, vm: VmFacts) -> bool:
+    return node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer))
+
+
 def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     drbd = vm.me.drbd
     if node.stale:  # the kernel's state is still current
@@ -223,7 +229,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         return [problem("split:both", vm.name)]
     if drbd.even:
         return []
-    if node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer)):
+    if _is_disputed(node, vm):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
     other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk in GOOD_DISK

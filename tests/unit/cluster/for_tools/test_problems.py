@@ -152,6 +152,12 @@ def test_status_reports_a_guest_as_about_to_start_only_if_the_node_can_start_gue
         assert found.text == f"not running: {expected}"
 
 
+def test_guest_whose_copies_are_disputed_is_not_about_to_start() -> None:
+    refused = vm("StandAlone Primary/Unknown Outdated/Outdated r", ahead=True)
+    choice, down = problems.vm_problems(node(), refused, "")
+    assert (choice.command, down.text) == (CHOOSE, "not running: it waits until you choose a copy")
+
+
 def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_down() -> None:
     """It has disconnected its disks on purpose, and returns in standby if it left in standby."""
     going = {"leaving": True, "standby": True}

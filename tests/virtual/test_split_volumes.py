@@ -104,6 +104,32 @@ def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(sh
 
 
 @pytest.mark.rare
+def test_disk_that_hangs_in_a_failover_until_the_peer_returns_needs_a_choice_and_loses_no_write(shared):
+    """Only the first volume becomes primary, so DRBD wants to resync the others from the peer."""
+    site = Site(shared.replace(lambda: healthy_pair.boot(emulated=True, hang_timeout=36)))
+    pair = site.pair
+    pair.both("sync")
+    pair.power_off("node1")
+    pair.hang_disks("node2", "web1", True)
+    boots, confirmed = pair.boots("node2"), pair.acknowledged("web1")
+    site.until("kc-status | grep -F '[hung]'", ["node2"])
+    pair.power_on("node1")
+    site.until("! drbdadm dstate web2 | grep -qv UpToDate/UpToDate", ["node1"])  # node2's drbdadm waits for the disk
+    site.until("drbdadm cstate web1 | grep -q ^WF", ["node1"])
+    site.until("! pgrep -f 'drbdadm primary [w]eb1'", ["node2"])
+    pair.hang_disks("node2", "", False)
+    site.until("kc-status | grep -F '[split]'")
+    assert "waits until you choose a copy" in site.type("node2", "kc-status", None)
+    assert pair.acknowledged("web1") == confirmed
+    assert "--keep node2" in site.type("node2", "kc-resolve web1", 1)
+    site.type("node2", "kc-resolve web1 --keep node2 --yes")
+    site.until("! drbdadm dstate web1 | grep -qv UpToDate/UpToDate")
+    site.await_health()
+    site.wait(partial(pair.has_equal_copies, "web1"), "equal copies")
+    assert pair.acknowledged("web1") > confirmed and has_all_writes(pair) and pair.boots("node2") == boots
+
+
+@pytest.mark.rare
 def test_guest_stays_on_its_failed_disk_beside_an_old_peer(old):
     def topics():
         return [set(re.findall(r"\[(\w+)\]", old.type(node, "kc-status", None))) for node in NODES]

@@ -149,22 +149,21 @@ class Runner:
     def _wait(self, step: Step) -> None:
         time.sleep(step.seconds * self.timing.slower)
 
-    def _holds_since(self, step: Step, since: float) -> bool:
-        """A guest that has just frozen or died still has recent dots."""
-        assert step.condition
-        condition = step.condition
-        return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
-
     def _within(self, step: Step) -> None:
         assert step.condition
-        holds = partial(self._holds_since, step, time.monotonic())
-        is_thaw = step.condition.kind == "frozen" and step.condition.negated
+        condition, since = step.condition, time.monotonic()
+
+        def holds() -> bool:
+            """A guest that has just frozen or died still has recent dots."""
+            return self.view.holds(condition) and (not exact(step) or bool(self.view.dots(condition.words[0], since)))
+        is_thaw = condition.kind == "frozen" and condition.negated
         starts = THAW_STARTS if is_thaw else STARTS
         self._until(holds, self.timing.bound(step.seconds, is_thaw), f"line {step.line}: {step}", starts)
 
     def _for(self, step: Step) -> None:
         """It may take a moment until the pair can be seen to be so; from then on it must stay so."""
-        holds = partial(self._holds_since, step, time.monotonic())
+        assert step.condition
+        holds = partial(self.view.holds, step.condition)
         what = f"line {step.line}: {step}"
         self._until(holds, self.timing.bound(0), what)
         since, written = time.monotonic(), self._written(step)

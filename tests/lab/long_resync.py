@@ -73,6 +73,8 @@ class Site:
         """A migration takes much longer here. A guest boots at home, unless that node is in standby."""
         away = [vm for vm in vms if VMS[vm].home != node]
         self.type(other(node), " ".join(f"kc-vm-stop --now {vm} &&" for vm in vms) + " true")
+        for vm in vms:  # a guest starts where its disk is still primary
+            self.until(other(node), f"! drbdadm role {vm} | grep -q ^Primary")
         if away:
             self.type(other(node), "kc-standby on")
             self.until(node, "grep -q ^all /run/kisscluster/decision")

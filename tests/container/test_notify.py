@@ -106,6 +106,7 @@ def test_flapping_storage_link_sends_one_notification(cluster: ContainerPair) ->
     """Each interruption is too short for a notification. Together they cause one from each node."""
     for node in NODES:
         cluster.write(node, PAGER, HOOK, 0o755)
+        cluster.run(node, "touch -d -1hour /run/kisscluster/peer/boot")  # a recent boot would explain the losses
         cluster.run(node, f"touch {RECEIVED}; systemctl start kc-notify.service")
     for _ in range(INTERRUPTIONS):
         cluster.cable("node1", "storage", False)

@@ -173,7 +173,10 @@ def test_guest_that_failed_for_a_missing_bridge_starts_again_once_the_bridge_is_
         cluster.wait(lambda: "failed again and again" in problems(cluster, here), SOON, "it stays down")
     finally:
         cluster.run(here, "ip link set br7 name br0")
-    cluster.wait(lambda: has_no_problem(cluster), SOON, "it runs again")
+    since = time.monotonic()
+    cluster.wait(lambda: cluster.dots("web1").after(since, here), SOON, "it runs again")
+    cluster.run(here, "systemctl start kc-notify.service")  # its last run may have seen the restarts
+    cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
 def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: ContainerPair) -> None:

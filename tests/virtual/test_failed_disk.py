@@ -14,7 +14,7 @@ def type_steps(pair, steps):
     """The laboratory has one physical disk for each guest."""
     first, second = (pair.disk_prefix + letter for letter in "bc")
     for line in (line for step in steps for line in step.lines):
-        line = line.replace("/dev/sdb", f"{first} {second}")
+        line = line.replace("/dev/disk/by-id/NEW_DISK", f"{first} {second}")
         line = line.replace("vg0; done", f"vg0 $(case $name in web1*) echo {first};; *) echo {second}; esac); done")
         for vm in VMS if manual_steps.EACH_GUEST in line else ["web1"]:
             pair.run("node2", line.replace("web1", vm), SLOW * pair.slower)
@@ -26,8 +26,7 @@ def await_guest(pair, node):
 
 def test_guest_neither_boots_nor_loses_a_write_while_its_disk_is_replaced(shared):
     pair, shared.spoiled = shared.take(), True
-    standby, volume_group, volumes, end = (
-        step for step in manual_steps.steps(manual_steps.section("replace", "A disk")) if step.where == ["node2"])
+    standby, _poweroff, volume_group, volumes, end = manual_steps.BY_HAND["A disk"]
     pair.run("node1", "systemctl start ssh")
     mark(pair, "node2", "web2")
     for vm in VMS:
@@ -38,7 +37,8 @@ def test_guest_neither_boots_nor_loses_a_write_while_its_disk_is_replaced(shared
     pair.wait(lambda: not pair.is_on("node2"), SLOW * pair.slower, "node2 is off")
     pair.install_empty_disks("node2")
     pair.power_on("node2")
-    pair.booted("node2")
+    # systemd's boot ends with an empty queue, but a slow node needs all the time between two ticks for kc-adjust
+    pair.run("node2", "until kc-status | grep -q 'disk on node2 is missing'; do sleep 2; done", SLOW * pair.slower)
     type_steps(pair, [volume_group, volumes, end])
     for node in NODES:
         pair.write(node, setup.CONFIG, setup.kisscluster_conf(**setup.SLOW, failback_after=10))

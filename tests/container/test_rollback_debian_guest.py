@@ -21,8 +21,9 @@ def test_rollback_repairs_a_debian_guest_that_an_update_has_ruined(
         pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     start_shop(pair, serial, tmp_path)
 
-    before = snapshot(pair, "shop")
+    pair.run("node1", "kc-monitor shop qmp stop")  # after snapshot() the guest commits rows again
     last, since = serial.committed, len(serial.lines)
+    before = snapshot(pair, "shop")
     serial.wait(f"^has {last + 3}$", "node1")
     with Agent(str(pair.nodes["node1"].inside("/run/kisscluster/vm/shop")), 30) as agent:
         agent.execute("guest-exec", 30, path="/bin/sh", arg=["-c", UPDATE])

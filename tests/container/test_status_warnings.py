@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.container.conftest import sample
+from tests.container.conftest import runs, sample
 from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
@@ -173,8 +173,7 @@ def test_guest_that_failed_for_a_missing_bridge_starts_again_once_the_bridge_is_
         cluster.wait(lambda: "failed again and again" in problems(cluster, here), SOON, "it stays down")
     finally:
         cluster.run(here, "ip link set br7 name br0")
-    since = time.monotonic()
-    cluster.wait(lambda: cluster.dots("web1").after(since, here), SOON, "it runs again")
+    cluster.wait(lambda: runs(cluster, "web1", here), SOON, "it runs again")
     cluster.run(here, "systemctl start kc-notify.service")  # its last run may have seen the restarts
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 

@@ -69,12 +69,15 @@ class Site:
         for vm in vms or VMS:
             self.wait(lambda vm=vm: len(self.pair.dots(vm).after(now, node)) > 2, f"{vm} writes on {node}")
 
+    def has_demoted(self, node: str, *vms: str) -> None:
+        for vm in vms:
+            self.until(node, f"! drbdadm role {vm} | grep -q ^Primary")
+
     def restart_on(self, node: str, *vms: str) -> None:
         """A migration takes much longer here. A guest boots at home, unless that node is in standby."""
         away = [vm for vm in vms if VMS[vm].home != node]
         self.type(other(node), " ".join(f"kc-vm-stop --now {vm} &&" for vm in vms) + " true")
-        for vm in vms:  # a guest starts where its disk is still primary
-            self.until(other(node), f"! drbdadm role {vm} | grep -q ^Primary")
+        self.has_demoted(other(node), *vms)  # a guest starts where its disk is still primary
         if away:
             self.type(other(node), "kc-standby on")
             self.until(node, "grep -q ^all /run/kisscluster/decision")

@@ -77,7 +77,7 @@ def old_instance_wakes(site, node, vm, meanwhile):
 
 def stop(site, node, vm):
     site.type(node, f"kc-vm-stop --now --timeout 5 {vm}", None)  # the silent peer confirms nothing
-    site.until(node, f"! drbdadm role {vm} | grep -q ^Primary")
+    site.has_demoted(node, vm)
 
 
 @pytest.mark.parametrize(("state", "end"), [("resyncing", "stop"), ("migrating", "stop and reboot")])

@@ -62,11 +62,14 @@ class Site:
         self.pair.cable("node1", "storage", True)
         self.until("grep -q storage=up /run/kisscluster/links")
 
-    def keep(self, typed, vm, kept):
+    def resolve(self, typed, vm, kept):
         self.type(typed, f"kc-resolve {vm} --keep {kept} --yes")
         self.until(f"! drbdadm dstate {vm} | grep -qv UpToDate/UpToDate")
-        assert [self.blocks(node, vm) for node in NODES] == 2 * [self.written[kept, vm]]
         self.wait(partial(self.pair.has_equal_copies, vm), "equal copies")
+
+    def keep(self, typed, vm, kept):
+        self.resolve(typed, vm, kept)
+        assert [self.blocks(node, vm) for node in NODES] == 2 * [self.written[kept, vm]]
 
     def refuses(self, typed, vm, kept, why):
         state = partial(self.pair.both, "ls /var/lib/kisscluster/ahead /run/kisscluster/local/running")
@@ -111,8 +114,9 @@ def test_disk_that_hangs_in_a_failover_until_the_peer_returns_needs_a_choice_and
     pair.both("sync")
     pair.power_off("node1")
     pair.hang_disks("node2", "web1", True)
-    boots, confirmed = pair.boots("node2"), pair.acknowledged("web1")
+    boots = pair.boots("node2")
     site.until("kc-status | grep -F '[hung]'", ["node2"])
+    confirmed = pair.acknowledged("web1")
     pair.power_on("node1")
     site.until("! drbdadm dstate web2 | grep -qv UpToDate/UpToDate", ["node1"])  # node2's drbdadm waits for the disk
     site.until("drbdadm cstate web1 | grep -q ^WF", ["node1"])
@@ -122,11 +126,10 @@ def test_disk_that_hangs_in_a_failover_until_the_peer_returns_needs_a_choice_and
     assert "waits until you choose a copy" in site.type("node2", "kc-status", None)
     assert pair.acknowledged("web1") == confirmed
     assert "--keep node2" in site.type("node2", "kc-resolve web1", 1)
-    site.type("node2", "kc-resolve web1 --keep node2 --yes")
-    site.until("! drbdadm dstate web1 | grep -qv UpToDate/UpToDate")
+    site.resolve("node2", "web1", "node2")
     site.await_health()
-    site.wait(partial(pair.has_equal_copies, "web1"), "equal copies")
-    assert pair.acknowledged("web1") > confirmed and has_all_writes(pair) and pair.boots("node2") == boots
+    site.wait(lambda: pair.acknowledged("web1") > confirmed, "web1 writes again")
+    assert has_all_writes(pair) and pair.boots("node2") == boots
 
 
 @pytest.mark.rare

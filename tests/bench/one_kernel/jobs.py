@@ -124,7 +124,7 @@ def main():
     if case.seconds:
         time.sleep(case.seconds)
     else:
-        mirror.until("cs:Connected", 2 * len(case.sizes))
+        mirror.until("cs:Connected ro:Secondary", len(case.sizes))  # the targets: a source can miss the end
     seconds = time.monotonic() - begin
     load = 1 - (idle_seconds() - idle) / seconds
     result = {"seconds": seconds, "speed": (counter() - before) / seconds, "load": load}

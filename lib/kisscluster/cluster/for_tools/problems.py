@@ -218,6 +218,12 @@ def _is_disputed(node: NodeFacts, vm: VmFacts) -> bool:
     return node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer))
 
 
+def _peer_still_resyncs(node: NodeFacts, vm: VmFacts) -> bool:
+    """DRBD's target announces the end only once, and the source can miss it (docs/drbd.md, "Resync")."""
+    is_source = vm.peer.drbd is not None and vm.peer.drbd.connection == "SyncSource"
+    return node.alive and is_source and vm.drbd_age >= REPORT_DELAY
+
+
 def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     drbd = vm.me.drbd
     if node.stale:  # the kernel's state is still current
@@ -228,7 +234,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if vm.split_brain and not missing:
         return [problem("split:both", vm.name)]
     if drbd.even:
-        return []
+        return [problem("apart:missed_end", vm.name, node=PEER)] if _peer_still_resyncs(node, vm) else []
     if _is_disputed(node, vm):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)

@@ -176,8 +176,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = LEAVING
     if not node.links.member:
         pending = DUPLICATE
-    if _is_disputed(node, vm):
-        pending = "it waits until you choose a copy"
+    if problem("split:disputed", vm.name) in _copies(node, vm):
+        return problem("down:pending", vm.name, reason="it waits until you choose a copy", advice="")
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
     waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
@@ -214,10 +214,6 @@ def _silent(node: NodeFacts) -> bool:
     return not node.alive and not node.stale and not node.links.starting and node.links.member
 
 
-def _is_disputed(node: NodeFacts, vm: VmFacts) -> bool:
-    return node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer))
-
-
 def _peer_still_resyncs(node: NodeFacts, vm: VmFacts) -> bool:
     """DRBD's target announces the end only once, and the source can miss it (docs/drbd.md, "Resync")."""
     is_source = vm.peer.drbd is not None and vm.peer.drbd.connection == "SyncSource"
@@ -235,7 +231,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         return [problem("split:both", vm.name)]
     if drbd.even:
         return [problem("apart:missed_end", vm.name, node=PEER)] if _peer_still_resyncs(node, vm) else []
-    if _is_disputed(node, vm):
+    if node.alive and any(copy.ahead and copy.disk == "Outdated" for copy in (vm.me, vm.peer)):
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
     other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk in GOOD_DISK

@@ -162,8 +162,9 @@ def test_target_reports_a_resync_whose_end_the_source_has_missed() -> None:
 
 def test_guest_whose_copies_are_disputed_is_not_about_to_start() -> None:
     refused = vm("StandAlone Primary/Unknown Outdated/Outdated r", ahead=True)
-    choice, down = problems.vm_problems(node(), refused, "")
-    assert (choice.command, down.text) == (CHOOSE, "not running: it waits until you choose a copy")
+    for facts in (node(), node(Links(storage=False))):
+        choice, down = problems.vm_problems(facts, refused, "")
+        assert (choice.command, down.full_text) == (CHOOSE, "not running: it waits until you choose a copy")
 
 
 def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_down() -> None:

@@ -24,7 +24,7 @@ def test_both_nodes_report_a_resync_that_ends_only_on_its_target_and_the_suggest
     site.until("node2", "grep -q SyncTarget /proc/drbd")
     site.type("node1", f"{WRITE} bs=4k seek=1 count={blocks - 1}")
     site.type("node1", f"{WRITE} bs=4k count=1")
-    site.until("node2", "kc-status | grep -F 'node1 has missed the end of its resync'")
+    site.until("node2", "kc-status | grep -F 'node1 has missed the end of the resync'")
     assert "[resync]" in site.type("node1", "kc-status", 1)
     site.type("node2", site.type("node2", "kc-status", 1).splitlines()[-1])
     site.is_whole()

@@ -405,7 +405,7 @@ ALARMS = {
         "reset the peer, unless it does so by itself within a minute"),
     "apart:no_resync": Row(CRITICAL, "its disk is not mirrored: the copy on {node} is {state}, and no resync starts",
         "", "do not reconnect them: see `apart` in /usr/share/doc/kisscluster/trouble.md"),
-    "apart:missed_end": Row(CRITICAL, "it cannot fail over: {node} has missed the end of its resync",
+    "apart:missed_end": Row(CRITICAL, "it cannot fail over: {node} has missed the end of the resync",
         "drbdadm pause-sync {vm}; drbdadm resume-sync {vm}"),
     "resync:running": Row(WARNING, "its copy on {node} is being brought up to date", topic=MIRROR),
     "resync:verify": Row(WARNING, "the two copies of its disk are being compared"),

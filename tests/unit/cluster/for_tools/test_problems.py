@@ -152,10 +152,14 @@ def test_status_reports_a_guest_as_about_to_start_only_if_the_node_can_start_gue
         assert found.text == f"not running: {expected}"
 
 
-def test_target_reports_a_resync_whose_end_the_source_has_missed() -> None:
-    source = copy("SyncSource Primary/Secondary UpToDate/Inconsistent r", running=True)
+@pytest.mark.parametrize("state", ["SyncSource", "PausedSyncS"])
+def test_target_reports_a_resync_whose_end_the_source_has_missed(state: str) -> None:
+    source = copy(f"{state} Primary/Secondary UpToDate/Inconsistent r", running=True)
     ended = vm(f.PEER_PRIMARY, source, drbd_age=60.0)
-    assert [command for _, command in reported(node(), ended)] == ["drbdadm pause-sync web1; drbdadm resume-sync web1"]
+    missed = (f"it cannot fail over: {PEER} has missed the end of the resync",
+              "drbdadm pause-sync web1; drbdadm resume-sync web1")
+    assert reported(node(), ended) == [missed]
+    assert missed not in reported(node(f.DEAD), ended)
     assert reported(node(), ended._replace(drbd_age=1.0)) == []  # each source ends a moment later
     assert reported(node(), ended._replace(peer=copy(f.PRIMARY, running=True))) == []
 

@@ -23,12 +23,14 @@ never node2 resets
 FAIL = "fail disk node1 web1\nwithin 2 web1 is ahead on node2\n"
 ONE_RESYNCS = """type {} until test "$(drbdadm dstate web1 | cut -c1 | xargs)" = "I U U"; do sleep 2; done\n"""
 RESUME = "type {} drbdadm resume-sync web1/0 || true\n"  # a boot has done so
+# DRBD can stall if the peer connects while a disk is attached: see test_stalled_resync.py
+MEND = "within 20 web1 is Connected on node1\nmend disk node1 web1\n"
 # How web1 gets into each state, and out of it
 STATES = {
-    "failed": (f"{FAIL}within 2 web1 is Diskless on node1\n", "mend disk node1 web1\n"),
+    "failed": (f"{FAIL}within 2 web1 is Diskless on node1\n", MEND),
     "not detached yet": (
         f"type node1 systemctl mask kc-outdate@web1 && sync\n{FAIL}",
-        "mend disk node1 web1\ntype node1 systemctl unmask kc-outdate@web1\n"),
+        f"{MEND}type node1 systemctl unmask kc-outdate@web1\n"),
     "second copy resyncs": (
         "type node1 drbdadm pause-sync web1/0\ntype node2 drbdadm invalidate web1/0\n" + ONE_RESYNCS.format("node2"),
         RESUME.format("node1")),

@@ -5,10 +5,16 @@ import shutil
 import signal
 import subprocess
 import threading
+import time
+from argparse import Namespace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.cluster.for_tools import hooks, snapshot_control
 from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.drbd_guest import DrbdGuest, take_snapshot
@@ -116,3 +122,21 @@ def test_snapshot_becomes_invalid_if_qemu_stops_saving_the_overwritten_blocks(no
     take_snapshot(node)
     detach_snapshot(lambda: Qmp(f"{guest.where}/qmp", 30))
     assert "stopped saving" in wait_until_void(node) and guest.is_unharmed()
+
+
+@needs_root
+def test_guest_continues_if_its_disk_is_busy_when_a_migration_ends_its_snapshot(
+        node: FakeNode, guest: DrbdGuest, monkeypatch: pytest.MonkeyPatch) -> None:
+    take_snapshot(node)
+    send = Qmp.send
+
+    def send_to_a_busy_disk(qmp: Qmp, line: str, *fds: Any) -> None:
+        send(qmp, line, *fds)
+        if '"stop"' in line:
+            monkeypatch.setattr(clock, "monotonic", lambda: time.monotonic() + 30)
+
+    monkeypatch.setattr(Qmp, "send", send_to_a_busy_disk)
+    monkeypatch.setattr(snapshot_control, "end", lambda *_: None)  # it would ask this machine's systemd
+    call = Call("kc-migrate", Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=1.0))
+    assert hooks.end_backup_and_snapshot(call, "web1") == ""
+    assert guest.is_unharmed()

@@ -3,9 +3,7 @@
 A failover imports this module. So each function imports what it needs only when it has work.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
@@ -14,12 +12,11 @@ from kisscluster.base.systemd import SANDBOX_SCOPE, enqueue
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
-if TYPE_CHECKING:
-    from kisscluster.hypervisor.qmp import Qmp
-
 REHEARSAL_UNIT = "kc-rehearse.service"
 BACKGROUND_UNITS = {Lock.REHEARSING: REHEARSAL_UNIT, Lock.PROVING: SANDBOX_SCOPE}
 THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
+# Seconds. The guest pauses until its busy disk has flushed. If we gave up meanwhile, nobody would resume it.
+DETACH_TIMEOUT = 60.0
 
 
 def background_units(call: Call) -> list[str]:
@@ -44,7 +41,7 @@ def attach_snapshot(call: Call, name: str, disks: int) -> str:
     return snapshot_control.data_socket(call, name)
 
 
-def end_backup_and_snapshot(call: Call, name: str, connect: "Callable[[], Qmp]") -> str:
+def end_backup_and_snapshot(call: Call, name: str) -> str:
     """A migration does not wait: a backup fails, a snapshot becomes void. Return why the guest must stay, or ""."""
     from kisscluster.hypervisor import agent, block_filters, qemu
 
@@ -57,7 +54,7 @@ def end_backup_and_snapshot(call: Call, name: str, connect: "Callable[[], Qmp]")
 
             with suppress(Failure):  # if it hangs, it sees later that the disk is primary on the peer
                 snapshot_control.end(call, name, "the guest moved to the other node")
-        block_filters.detach_snapshot(connect)
+        block_filters.detach_snapshot(lambda: qemu.connect(call.run.root, name, DETACH_TIMEOUT))
     except Failure as failure:
         return str(failure)
     return ""

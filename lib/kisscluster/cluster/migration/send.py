@@ -179,7 +179,7 @@ class Sender(Migration):
         With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
         """
         self.steering.apply()
-        if text := hooks.end_backup_and_snapshot(self.call, self.name, self.connect):
+        if text := hooks.end_backup_and_snapshot(self.call, self.name):
             return Reason(Cause.OTHER, text)
         running = self.running_config
         names = ["return-path", "auto-converge"]

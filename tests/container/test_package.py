@@ -12,10 +12,13 @@ from tests.lab.pair import NODES, VMS
 HEARTBEAT_PID = "systemctl show -P MainPID kc-heartbeat.service"
 
 
+# The files are named, because a wake-up file in that folder can vanish at any moment.
 FIRST_RELEASE_FOLDERS = """\
+set -e
 systemctl stop kc-heartbeat
 cd /run/kisscluster && chgrp _kisscluster . && chmod 1775 . && chown _kisscluster wake && chmod 755 lock
-mv heartbeat/* . && rm -r heartbeat
+mv heartbeat/alive heartbeat/links heartbeat/works_with .
+rm -rf heartbeat
 systemctl start kc-heartbeat
 """
 

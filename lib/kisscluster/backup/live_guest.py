@@ -13,7 +13,7 @@ from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
-from kisscluster.hypervisor import agent, block_filters, hardware, io_threads, qemu
+from kisscluster.hypervisor import agent, block_filters, hardware, qemu
 from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.json_lines import Refused
 from kisscluster.hypervisor.qmp import Qmp
@@ -67,9 +67,7 @@ class LiveGuest:
         """Resume a guest that a killed command had paused."""
         if self.call.run.read(self.changed) == thaw.PAUSED and not qemu.Process(self.call.run, self.vm.name).gone(0):
             with self.call.locked(Lock.GUEST.of(self.vm.name), LOCK_TIMEOUT), self.qmp() as qmp:
-                io_threads.reset_priority(qmp)
-                if qmp.execute("query-status").get("status") == "paused":
-                    qmp.execute("cont")
+                block_filters.resume(qmp)
 
     def is_running(self) -> bool:
         with self.qmp() as qmp:

@@ -82,6 +82,13 @@ def at_rest(qmp: Qmp) -> Iterator[PausedGuest]:
             qmp.execute("cont")
 
 
+def resume(qmp: Qmp) -> None:
+    """Finish an at_rest() whose command was killed, or has given up on a busy disk."""
+    io_threads.reset_priority(qmp)
+    if qmp.execute("query-status").get("status") == "paused":
+        qmp.execute("cont")
+
+
 def attach_backup(guest: PausedGuest, found: Sequence[Disk], folder: str) -> None:
     """Insert the backup filters. The backup shows the disks as they are at this moment."""
     for disk in found:

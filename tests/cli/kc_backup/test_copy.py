@@ -4,12 +4,15 @@ import hashlib
 import os
 import signal
 import subprocess
+from argparse import Namespace
 from pathlib import Path
 
 import pytest
 import yaml
 
 from kisscluster.backup.store.disk_image import Image
+from kisscluster.base.cli import Call
+from kisscluster.cluster.for_tools import hooks, thaw
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.marks import needs_root
@@ -150,6 +153,21 @@ def test_backup_removes_the_filter_that_a_killed_backup_left_in_qemu(
     assert done.returncode == 0, done.stderr
     [made] = target.iterdir()
     assert bytes_in_image(made / "disk0.qcow2", MIB, MIB) == {2} and guest.is_unharmed()
+
+
+@pytest.mark.parametrize(("marker", "continues"), [(thaw.PAUSED, True), (thaw.COPYING, False)])
+def test_migration_resumes_a_guest_only_if_its_backup_has_paused_it(
+        node: FakeNode, guest: Guest, target: Path, marker: str, continues: bool) -> None:
+    """The backup has given up on a busy disk. The sender would take that pause for a person's, and keep it."""
+    node.facts({"backup/web1": marker})
+    with Qmp(f"{guest.where}/qmp", 30) as qmp:
+        qmp.execute("stop")
+        block_filters.attach_backup(block_filters.PausedGuest(qmp), block_filters.disks(qmp), str(target))
+    call = Call("kc-migrate", Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=1.0))
+    assert hooks.end_backup_and_snapshot(call, "web1") == ""
+    assert guest.running() == continues
+    guest.ask("cont")
+    assert guest.is_unharmed()
 
 
 def test_backup_refuses_a_missing_folder_a_stopped_guest_or_a_guest_already_being_backed_up(

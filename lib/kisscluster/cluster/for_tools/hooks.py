@@ -43,6 +43,7 @@ def attach_snapshot(call: Call, name: str, disks: int) -> str:
 
 def end_backup_and_snapshot(call: Call, name: str) -> str:
     """A migration does not wait: a backup fails, a snapshot becomes void. Return why the guest must stay, or ""."""
+    from kisscluster.cluster.for_tools.thaw import PAUSED
     from kisscluster.hypervisor import agent, block_filters, qemu
 
     if call.run.has(Run.FREEZING / name):  # the peer takes the freeze over, unless it has an older release
@@ -55,6 +56,9 @@ def end_backup_and_snapshot(call: Call, name: str) -> str:
             with suppress(Failure):  # if it hangs, it sees later that the disk is primary on the peer
                 snapshot_control.end(call, name, "the guest moved to the other node")
         block_filters.detach_snapshot(lambda: qemu.connect(call.run.root, name, DETACH_TIMEOUT))
+        if call.run.read(Run.BACKUP / name) == PAUSED:  # the backup cannot resume it while we hold the guest's lock
+            with qemu.connect(call.run.root, name, DETACH_TIMEOUT) as qmp:
+                block_filters.resume(qmp)
     except Failure as failure:
         return str(failure)
     return ""

@@ -297,7 +297,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,
     "others": others, "counted": partial(counted, 1), "counted-ten": partial(counted, 10)}
-RELEASE = ("commands", "others", "counted")  # these guard the README's figures
+RELEASE = ("commands", "others", "counted")  # these guard the README's figures for one guest
 
 
 def main() -> int:

@@ -20,9 +20,10 @@ class BarePair(VirtualPair):
     """Their disk for guests is /dev/vdb, their networks eth0 and eth1."""
 
     disks = {"pool": POOL}
+    boot_seconds = 600.0
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, slower: int = 1) -> None:
+        super().__init__(slower=slower)
         try:
             for node in NODES:
                 self.booted(node)
@@ -39,4 +40,5 @@ class BarePair(VirtualPair):
         self.power_off(node)
         self._make_disk(self.directory / node / "pool.raw")
         self.power_on(node)
-        self.booted(node)
+        # not booted(): that waits until systemd has no job, and each tick starts kc-adjust for the missing disks
+        self.run(node, "until systemctl -q is-active multi-user.target; do sleep 2; done", self.boot_seconds)

@@ -28,7 +28,7 @@ TIMEOUT = 50 * MINUTES  # a playbook; an emulated upgrade takes a third of that
 @pytest.fixture(scope="module")
 def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine]:
     top = tmp_path_factory.mktemp("install")
-    pair = BarePair()
+    pair = BarePair(virtual.clock_factor())
     try:
         yield ControlMachine(pair, top, SETTINGS, HOSTS)
     finally:
@@ -103,13 +103,6 @@ def test_three_guests_imported_by_the_playbook_boot_and_a_second_run_changes_not
     control.wait_until_healthy(2 * PATIENCE)
 
 
-def guests_for(line: str, node: str) -> list[str]:
-    """The guests for which the manual has a line typed. With a failed disk, all guests of the node would stay."""
-    if line.endswith(f"{EACH_GUEST} that stays"):
-        return [vm for vm, home in HOMES.items() if home == node]
-    return list(HOMES) if EACH_GUEST in line else ["web1"]
-
-
 @pytest.mark.parametrize(("node", "recipe"), [("node2", BY_HAND["A disk"]), ("node1", WITH_ANSIBLE["A disk"])],
                          ids=["by hand", "with Ansible"])
 def test_replaced_disk_is_mirrored_again(
@@ -124,7 +117,7 @@ def test_replaced_disk_is_mirrored_again(
             elif line == "kc-configure":
                 play_vms(control, definitions)
             else:
-                for vm in guests_for(line, node):
+                for vm in HOMES if EACH_GUEST in line else ["web1"]:
                     typed = line.replace("web1", vm).replace("/dev/disk/by-id/NEW_DISK", "/dev/vdb")
                     pair.run(node, typed, timeout=10 * PATIENCE)
     control.wait_until_healthy(4 * PATIENCE)

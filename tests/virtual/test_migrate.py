@@ -15,7 +15,7 @@ from tests.virtual.conftest import SharedPair
 VM, TIMES = "web1", 20
 MOVE = 120.0  # seconds; under tcg most of it is the start of commands and of a QEMU
 # The pause, in runs of kc-status. It takes five or six on User-Mode Linux; a wait for a tick would add fifteen.
-PAUSE_IN_COMMANDS = 8
+MEDIAN_PAUSE, LONGEST_PAUSE = 8, 16
 REPORTED_PAUSE = re.compile(r"was paused for at most ([\d.]+) s")
 
 
@@ -28,6 +28,7 @@ def test_guest_migrates_twenty_times_without_a_reboot_or_a_lost_write(shared: Sh
     shared.spoiled = True
     mark(pair, node, VM)
     dots, reported, pauses, commands = pair.dots(VM), [], [], []
+    start = time.monotonic()
     for _ in range(TIMES):
         began = time.monotonic()
         done = pair.run(node, f"kc-migrate {VM}", MOVE)
@@ -37,11 +38,12 @@ def test_guest_migrates_twenty_times_without_a_reboot_or_a_lost_write(shared: Sh
         pair.wait(lambda there=node: is_secondary(pair, other(there)), 10, f"{VM} is Secondary where it was")
         pauses.append(dots.longest_pause(began))
         commands.append(command_seconds(pair, node))
-    pause, slow = median(pauses), median(commands)  # a busy host can lengthen any single one
-    print(f"median pause {pause:.1f} s, longest {max(pauses):.1f} s, a command {slow:.1f} s; reported: {reported}")
+    pause, longest, slow = median(pauses), dots.longest_pause(start), median(commands)
+    print(f"median pause {pause:.1f} s, longest {longest:.1f} s, a command {slow:.1f} s; reported: {reported}")
     assert len(reported) == TIMES
     assert marked(pair, node, VM), "it has booted"
-    assert pause < max(2.0, PAUSE_IN_COMMANDS * slow)
+    assert pause < max(2.0, MEDIAN_PAUSE * slow)
+    assert longest < max(2.0, LONGEST_PAUSE * slow)
     pair.run(node, f"kc-vm-stop {VM}", MOVE)
     for copy in (node, other(node)):
         missing = pair.counter(copy, VM) - pair.acknowledged(VM)

@@ -154,6 +154,10 @@ class VirtualPair:
         self._wait_for_agent(node)
         self.run(node, "systemctl is-system-running --wait", timeout=self.boot_seconds, check=False)
 
+    def booted_without_volumes(self, node: str, timeout: float) -> None:
+        """booted() waits until systemd has no job. But each tick starts kc-adjust while a volume is missing."""
+        self.run(node, "until systemctl -q is-active multi-user.target; do sleep 2; done", timeout)
+
     def run(self, node: str, command: str, timeout: float = 30, check: bool = True
             ) -> subprocess.CompletedProcess[str]:
         """Run a shell command as root inside a node."""

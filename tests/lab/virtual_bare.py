@@ -40,5 +40,4 @@ class BarePair(VirtualPair):
         self.power_off(node)
         self._make_disk(self.directory / node / "pool.raw")
         self.power_on(node)
-        # not booted(): that waits until systemd has no job, and each tick starts kc-adjust for the missing disks
-        self.run(node, "until systemctl -q is-active multi-user.target; do sleep 2; done", self.boot_seconds)
+        self.booted_without_volumes(node, self.boot_seconds)

@@ -37,8 +37,7 @@ def test_guest_neither_boots_nor_loses_a_write_while_its_disk_is_replaced(shared
     pair.wait(lambda: not pair.is_on("node2"), SLOW * pair.slower, "node2 is off")
     pair.install_empty_disks("node2")
     pair.power_on("node2")
-    # not booted(): that waits until systemd has no job, and each tick starts kc-adjust for the missing disks
-    pair.run("node2", "until systemctl -q is-active multi-user.target; do sleep 2; done", SLOW * pair.slower)
+    pair.booted_without_volumes("node2", SLOW * pair.slower)
     pair.run("node2", "until kc-status | grep -q 'disk on node2 is missing'; do sleep 2; done", SLOW * pair.slower)
     type_steps(pair, [volume_group, volumes, end])
     for node in NODES:

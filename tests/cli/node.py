@@ -7,13 +7,14 @@ import re
 import subprocess
 import threading
 import time
+from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
 from unittest.mock import patch
 
-from kisscluster.base.cli import NO_REASON
+from kisscluster.base.cli import NO_REASON, Call
 from kisscluster.base.ssh import MARK
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Links
@@ -251,6 +252,10 @@ class FakeNode:
             done = subprocess.CompletedProcess(argv, status, out.read().decode(), err.read().decode())
         assert NO_REASON not in done.stderr, done  # so every test of a failure checks that -q would show its reason
         return done
+
+    def context(self, command: str) -> Call:
+        """What a command passes to the library's functions."""
+        return Call(command, Namespace(run_dir=str(self.run), config="", dry_run=False, verbose=False, timeout=1.0))
 
     def tick(self) -> subprocess.CompletedProcess[str]:
         """Run the housekeeping and kc-quorum. Return the result of kc-quorum."""

@@ -4,14 +4,12 @@ import hashlib
 import os
 import signal
 import subprocess
-from argparse import Namespace
 from pathlib import Path
 
 import pytest
 import yaml
 
 from kisscluster.backup.store.disk_image import Image
-from kisscluster.base.cli import Call
 from kisscluster.cluster.for_tools import hooks, thaw
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
@@ -163,8 +161,7 @@ def test_migration_resumes_a_guest_only_if_its_backup_has_paused_it(
     with Qmp(f"{guest.where}/qmp", 30) as qmp:
         qmp.execute("stop")
         block_filters.attach_backup(block_filters.PausedGuest(qmp), block_filters.disks(qmp), str(target))
-    call = Call("kc-migrate", Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=1.0))
-    assert hooks.end_backup_and_snapshot(call, "web1") == ""
+    assert hooks.end_backup_and_snapshot(node.context("kc-migrate"), "web1") == ""
     assert guest.running() == continues
     guest.ask("cont")
     assert guest.is_unharmed()

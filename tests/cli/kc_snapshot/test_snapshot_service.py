@@ -6,14 +6,12 @@ import signal
 import subprocess
 import threading
 import time
-from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kisscluster.base import clock
-from kisscluster.base.cli import Call
 from kisscluster.cluster.for_tools import hooks, snapshot_control
 from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
@@ -137,6 +135,5 @@ def test_guest_continues_if_its_disk_is_busy_when_a_migration_ends_its_snapshot(
 
     monkeypatch.setattr(Qmp, "send", send_to_a_busy_disk)
     monkeypatch.setattr(snapshot_control, "end", lambda *_: None)  # it would ask this machine's systemd
-    call = Call("kc-migrate", Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=1.0))
-    assert hooks.end_backup_and_snapshot(call, "web1") == ""
+    assert hooks.end_backup_and_snapshot(node.context("kc-migrate"), "web1") == ""
     assert guest.is_unharmed()

@@ -478,9 +478,9 @@ ALARMS = {
     "unmovable:restart": Row(WARNING, "cannot migrate live, so a planned move restarts it: {reason}"),
     "keys:old": Row(WARNING, "Secure Boot lacks some of Microsoft's keys of 2023, so it may not boot after updates", "",
         "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "
-        "see /usr/share/doc/kisscluster/guests.md", stops_upgrade=False),
+        'see "Secure Boot keys of 2023" in /usr/share/doc/kisscluster/guests.md', stops_upgrade=False),
     "usb:lost": Row(WARNING, "on {node} it would lack its USB device: {reason}", "",  # one of the next two rows
-        "see /usr/share/doc/kisscluster/guests.md", stops_upgrade=False),
+        'see "A USB dongle" in /usr/share/doc/kisscluster/guests.md', stops_upgrade=False),
     "usb:absent": Row(WARNING, "no USB device with {device} is plugged in", stops_upgrade=False),
     "usb:denied": Row(WARNING, "QEMU's user may not open {path}", stops_upgrade=False),
     "definition:deleted": Row(WARNING, "its definition was deleted: it gets no second copy on a new disk", "{command}"),

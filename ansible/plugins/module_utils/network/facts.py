@@ -13,7 +13,8 @@ OTHER_MANAGERS = ("dhcpcd.service", "connman.service")
 CARD_KINDS = ("", "dsa", "ipoib", "veth")  # an Ethernet card has no kind
 HEADER = "# Written by Ansible"
 KEPT_HEADER = "# Written once by Ansible (kisscluster.pair.install): what {} had before. You may edit this file."
-LEAVE = "Set kisscluster_network: leave, and configure the bridge and the addresses yourself: see docs/networks.md."
+LEAVE = ("Set kisscluster_network: leave, and configure the bridge and the addresses yourself: "
+         "see /usr/share/doc/kisscluster/networks.md.")
 
 Files = dict[str, str | None]  # None removes the file
 

@@ -11,7 +11,8 @@ from .carry import own_routes
 from .facts import LEAVE, OTHER_MANAGERS, Interface, Machine, Request
 from .layout import Layout
 
-REMOVE = "Remove it for the installation, or set up the bridge yourself: see `leave` in docs/networks.md."
+REMOVE = ("Remove it for the installation, or set up the bridge yourself: "
+          "see `leave` in /usr/share/doc/kisscluster/networks.md.")
 
 
 def refusals(request: Request, machine: Machine, layout: Layout, adopted: Mapping[str, str]) -> Iterator[str]:

@@ -25,7 +25,8 @@
         that: not kisscluster_met.stat.exists
         fail_msg: >-
           {{ kisscluster_peer }} has kisscluster_missing, but it is installed: {{ inventory_hostname }} has received its
-          heartbeat. Remove kisscluster_missing from the inventory. If that machine is gone, see docs/replace.md.
+          heartbeat. Remove kisscluster_missing from the inventory. If that machine is gone, see
+          /usr/share/doc/kisscluster/replace.md.
         quiet: true
 
 - name: Check the operating system

@@ -1,7 +1,9 @@
 """The README shows what the commands print, and its script works."""
 
+import os
 import re
 import textwrap
+import time
 
 from tests.cli.drbd_states import PRIMARY_ALONE
 from tests.cli.node import DEAD, FakeNode
@@ -11,6 +13,8 @@ from tests.cli.pages.shell import Shell
 from tests.lint.documents import scripts
 from tests.lint.project import text
 
+LAST_MIRRORED = time.mktime((2026, 3, 2, 14, 5, 30, 0, 0, -1))
+
 
 def screens(node: FakeNode) -> list[str]:
     """Before and after node2 loses power."""
@@ -18,8 +22,11 @@ def screens(node: FakeNode) -> list[str]:
     before = node.call("kc-status").stdout
     node.links(DEAD)
     node.facts({"local/running/web2": ""})
+    (node.lib / "same").mkdir()
     for vm in ("web1", "web2"):
         node.drbd(vm, PRIMARY_ALONE)
+        (node.lib / "same" / vm).touch()
+        os.utime(node.lib / "same" / vm, (LAST_MIRRORED, LAST_MIRRORED))
     return [before, node.call("kc-status").stdout]
 
 

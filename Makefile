@@ -76,7 +76,7 @@ cuts: deps-lab       ## cut the power of virtual nodes CUTS=60 times, by SEED=NU
 demo:               ## cut the power of a node, and watch its guest boot on the peer
 	@tests/demo/run
 
-bench: deps-lab      ## measure the README's figures in an hour; docs/dev/benchmarks.md has more, for PART=NAME
+bench: deps-lab      ## before a release: check the README's figures for one guest, in an hour; docs/dev/benchmarks.md has more, for PART=NAME
 	$(module) tests.bench $(PART)
 
 # builds from a copy, so that the checkout stays clean, and with Debian's Python even if a venv is active

@@ -105,9 +105,15 @@ def stop_and_start(site, node):
         assert f"running={GOOD}" in site.type(node, f"kc-vm-start {vm}")
 
 
-def saved_count(site, backup):
-    start = site.type(GOOD, f"qemu-img convert {backup}/disk0.qcow2 /run/raw && busybox xxd -p -l 516 /run/raw")
-    return setup.count_on(bytes.fromhex(start))
+def counts(site):
+    """One for each volume. They differ if the guest was stopped between two of its writes."""
+    return [setup.count_on(site.pair.data(GOOD, AWAY, volume, 1024)) for volume in range(site.pair.written)]
+
+
+def saved_counts(site, backup):
+    lines = (f"qemu-img convert {backup}/disk{volume}.qcow2 /run/raw && busybox xxd -p -l 516 /run/raw"
+             for volume in range(site.pair.written))
+    return [setup.count_on(bytes.fromhex(site.type(GOOD, line))) for line in lines]
 
 
 def back_up(site, node, folder, refusal):
@@ -122,10 +128,10 @@ def backup(site, node):
     site.pair.both(f"systemctl start ssh; rm -rf {STORE}; mkdir -p {STORE}/running {STORE}/stopped")
     before = site.pair.acknowledged(AWAY)
     back_up(site, node, f"{STORE}/running", f"runs on {GOOD}")
-    assert before <= saved_count(site, f"{STORE}/running/{AWAY}_*") <= site.pair.counter(GOOD, AWAY)
+    assert before <= min(saved_counts(site, f"{STORE}/running/{AWAY}_*")) <= site.pair.counter(GOOD, AWAY)
     site.type(node, f"kc-vm-stop {AWAY}")
     back_up(site, node, f"{STORE}/stopped", "no good copy")
-    assert saved_count(site, f"{STORE}/stopped/{AWAY}_*") == site.pair.counter(GOOD, AWAY)
+    assert saved_counts(site, f"{STORE}/stopped/{AWAY}_*") == counts(site)
     site.type(node, f"kc-vm-start {AWAY}")
 
 
@@ -134,11 +140,11 @@ def restore(site, node):
     site.pair.both(f"systemctl start ssh; rm -rf {STORE}; mkdir -p {STORE}")
     site.type(GOOD, f"kc-vm-stop {AWAY} && kc-backup {AWAY} {STORE} && kc-vm-start {AWAY}")
     site.type(GOOD, f"tar -c {STORE} | ssh {BAD} tar -x -C /")
-    saved = saved_count(site, f"{STORE}/{AWAY}_*")
+    saved = saved_counts(site, f"{STORE}/{AWAY}_*")
     site.writes(GOOD, AWAY)
     site.type(node, f"kc-vm-stop {AWAY} && kc-restore --yes {STORE}/{AWAY}_*")
-    assert site.pair.counter(GOOD, AWAY) == saved and site.pair.has_equal_copies(AWAY)
-    site.pair.restart_count(AWAY, saved)
+    assert counts(site) == saved and site.pair.has_equal_copies(AWAY)
+    site.pair.restart_count(AWAY, min(saved))
     site.type(node, f"kc-vm-start {AWAY}")
     site.writes(BAD, AWAY)
     site.new_disk(AWAY)

@@ -308,9 +308,13 @@ class VirtualPair:
             disk.seek(VOLUME_OFFSET + (volume * GUEST_MIB << 20))
             return disk.read(size)
 
+    def counters(self, node: str, vm: str) -> list[int]:
+        """On that node's copies of the volumes that the guest writes. They differ between two of its writes."""
+        return [setup.count_on(self.data(node, vm, volume, 1024)) for volume in range(self.written)]
+
     def counter(self, node: str, vm: str) -> int:
-        """The lowest counter on that node's copies of the volumes that the guest writes."""
-        return min(setup.count_on(self.data(node, vm, volume, 1024)) for volume in range(self.written))
+        """The lowest of them."""
+        return min(self.counters(node, vm))
 
     def has_equal_copies(self, vm: str) -> bool:
         """A running guest's copies differ while a write is on its way."""

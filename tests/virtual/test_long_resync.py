@@ -105,11 +105,6 @@ def stop_and_start(site, node):
         assert f"running={GOOD}" in site.type(node, f"kc-vm-start {vm}")
 
 
-def counts(site):
-    """One for each volume. They differ if the guest was stopped between two of its writes."""
-    return [setup.count_on(site.pair.data(GOOD, AWAY, volume, 1024)) for volume in range(site.pair.written)]
-
-
 def saved_counts(site, backup):
     lines = (f"qemu-img convert {backup}/disk{volume}.qcow2 /run/raw && busybox xxd -p -l 516 /run/raw"
              for volume in range(site.pair.written))
@@ -128,10 +123,11 @@ def backup(site, node):
     site.pair.both(f"systemctl start ssh; rm -rf {STORE}; mkdir -p {STORE}/running {STORE}/stopped")
     before = site.pair.acknowledged(AWAY)
     back_up(site, node, f"{STORE}/running", f"runs on {GOOD}")
-    assert before <= min(saved_counts(site, f"{STORE}/running/{AWAY}_*")) <= site.pair.counter(GOOD, AWAY)
+    saved = saved_counts(site, f"{STORE}/running/{AWAY}_*")
+    assert before <= min(saved) <= max(saved) <= site.pair.counter(GOOD, AWAY)
     site.type(node, f"kc-vm-stop {AWAY}")
     back_up(site, node, f"{STORE}/stopped", "no good copy")
-    assert saved_counts(site, f"{STORE}/stopped/{AWAY}_*") == counts(site)
+    assert saved_counts(site, f"{STORE}/stopped/{AWAY}_*") == site.pair.counters(GOOD, AWAY)
     site.type(node, f"kc-vm-start {AWAY}")
 
 
@@ -143,7 +139,7 @@ def restore(site, node):
     saved = saved_counts(site, f"{STORE}/{AWAY}_*")
     site.writes(GOOD, AWAY)
     site.type(node, f"kc-vm-stop {AWAY} && kc-restore --yes {STORE}/{AWAY}_*")
-    assert counts(site) == saved and site.pair.has_equal_copies(AWAY)
+    assert site.pair.counters(GOOD, AWAY) == saved and site.pair.has_equal_copies(AWAY)
     site.pair.restart_count(AWAY, min(saved))
     site.type(node, f"kc-vm-start {AWAY}")
     site.writes(BAD, AWAY)

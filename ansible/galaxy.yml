@@ -1,7 +1,7 @@
 ---
 namespace: kisscluster
 name: pair
-version: 0.10.0
+version: 0.11.0
 readme: README.md
 authors:
   - KISScluster maintainers

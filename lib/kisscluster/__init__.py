@@ -3,4 +3,4 @@
 This library is internal, and may change in any release. Scripts use the commands: see kisscluster(7).
 """
 
-VERSION = "0.10"
+VERSION = "0.11"

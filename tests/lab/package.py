@@ -11,9 +11,9 @@ from pathlib import Path
 from tests.lab import build, history, host
 from tests.lab.progress import run_logged
 
-# 0.1 twice, then 0.2 to 0.9
+# 0.1 twice, then 0.2 to 0.10
 RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2", "2974fc89", "ab627d72", "1a27b63a", "ef8c5f74",
-            "a9c53c72")
+            "a9c53c72", "50081a58")
 OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 

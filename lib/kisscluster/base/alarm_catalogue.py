@@ -235,8 +235,6 @@ ALARMS = {
     "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
         "kc-standby off", "check that disk and its controller: until you type the command, {node} gets no guests back",
         topic=Topic(group="peer")),
-    "reset:old": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
-        "kc-standby on", "check that disk and its controller; the command keeps guests away meanwhile"),
     "reset:again": Row(WARNING, "{node} keeps failing, last at {time}",
         "kc-standby off", "find the cause: until you type the command, {node} gets no guests back"),
     "uplink:dead": Row(CRITICAL, "a network of the guests is down on this node: {bridges}",

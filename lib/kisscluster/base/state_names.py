@@ -75,7 +75,6 @@ class Run:
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
     MISSING_DISK = RunFolder("local/missing").by("missing_disk")
     UNSTARTED = RunFolder("unstarted").by("periodic")
-    OLD_RESET = RunFile("local/reset")  # left by version 0.4
 
     # Fencing
     PROVEN = RunFile("local/proven").by("kc_fence")
@@ -170,7 +169,6 @@ class Run:
 
     # Notifications
     TELLS = RunFile("local/tells").by("kc_notify")
-    SENT_TOLD = RunFolder("local/told").by("kc_notify")
     TOLD = RunFolder("told").by("alarm_state")
     NEWS = RunFolder("news").by("alarm_state")
     SERIES = RunFolder("series").by("flapping")

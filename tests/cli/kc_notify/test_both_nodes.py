@@ -1,9 +1,8 @@
-"""Each node sends what it sees, also beside a peer that cannot send or that runs 0.5."""
+"""Each node sends what it sees, also beside a peer that cannot send."""
 
 import os
 import shutil
 import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -11,32 +10,27 @@ import pytest
 
 from tests.cli.node import FakeNode, put
 from tests.cli.notifier import Notifier
-from tests.lab import history
 from tests.lab.pair import NODES, other
 
 
 class Member(Notifier):
-    """Either node. Its kc-notify has run for an hour, and is that of the checkout `release` if one is given."""
+    """Either node. Its kc-notify has run for an hour."""
 
-    def __init__(self, folder: Path, name: str, release: Path | None = None) -> None:
+    def __init__(self, folder: Path, name: str) -> None:
         super().__init__(FakeNode(folder / name))
-        self.name, self.release = name, release
+        self.name = name
         since = int(time.time()) - 3600
         put(self.node.run / "local/tells", str(since))
         os.utime(self.node.run / "local/tells", (since, since))
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        if not self.release:
-            return self.node.call("kc-notify", *arguments, KC_NODE=self.name)
-        argv = [sys.executable, str(self.release / "bin/kc-notify"), *self.node.argv("kc-notify", *arguments)[1:]]
-        with self.node.beating():
-            return subprocess.run(argv, env=self.node.environment() | {"KC_NODE": self.name}, text=True, check=True)
+        return self.node.call("kc-notify", *arguments, KC_NODE=self.name)
 
     def hear(self, peer: "Member") -> None:
         """Copy what the heartbeat carries of the peer's kc-notify."""
         theirs, copy = peer.node.run / "local", self.node.run / "peer/local"
         shutil.copy(theirs / "tells", copy)
-        for name in ("told", "wrong", "crashed"):
+        for name in ("wrong", "crashed"):
             shutil.rmtree(copy / name, ignore_errors=True)
             if (theirs / name).exists():
                 shutil.copytree(theirs / name, copy / name)
@@ -52,33 +46,16 @@ def events(mute: Member, sender: Member, seconds: int) -> list[str]:
     return [message.partition("|")[0] for message in sender.received()]
 
 
-def assert_alarm_and_end_arrive(mute: Member, sender: Member, seconds: int) -> None:
-    (mute.folder / "pager").unlink()
-    for member in (mute, sender):
-        member.stop("web1")
-    assert events(mute, sender, seconds) == ["wrong"]
-    for member in (mute, sender):
-        member.start()
-    assert events(mute, sender, 130) == ["well"]
-
-
 @pytest.mark.parametrize("mute", NODES)
 def test_alarm_arrives_although_one_node_has_no_hook(tmp_path: Path, mute: str) -> None:
-    assert_alarm_and_end_arrive(Member(tmp_path, mute), Member(tmp_path, other(mute)), 40)
-
-
-@pytest.fixture(scope="module")
-def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return history.extract("2974fc89", tmp_path_factory.mktemp("0.5"), "bin", "lib")
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("old", NODES)
-@pytest.mark.parametrize("mute", NODES)
-def test_pair_with_one_node_of_0_5_loses_no_alarm(tmp_path: Path, release: Path, old: str, mute: str) -> None:
-    """With 0.5, the second node leaves an alarm to the first for five minutes."""
-    pair = {name: Member(tmp_path, name, release if name == old else None) for name in NODES}
-    assert_alarm_and_end_arrive(pair[mute], pair[other(mute)], 310 if (mute, old) == NODES else 40)
+    pair = Member(tmp_path, mute), Member(tmp_path, other(mute))
+    (pair[0].folder / "pager").unlink()
+    for member in pair:
+        member.stop("web1")
+    assert events(*pair, 40) == ["wrong"]
+    for member in pair:
+        member.start()
+    assert events(*pair, 130) == ["well"]
 
 
 @pytest.mark.parametrize(("by", "messages"), [("me", 0), ("peer", 1)])

@@ -38,14 +38,6 @@ def test_failing_node_keeps_its_record_across_a_boot_until_standby_is_switched_o
     assert node.call("kc-standby", "off").returncode == 0 and not shown(node)
 
 
-@pytest.mark.parametrize("peer_is_old", [True, False])
-def test_peers_record_is_ended_here_only_if_its_version_keeps_none(node: FakeNode, peer_is_old: bool) -> None:
-    node.facts({"local/secondfails": FAILS} | ({} if peer_is_old else {"peer/local/secondfails": FAILS}))
-    assert ("type on node2" in shown(node)[0]) is not peer_is_old
-    node.call("kc-standby", "off")
-    assert bool(shown(node)) is not peer_is_old
-
-
 @pytest.mark.parametrize(("fit", "decision"), [("yes", "none"), ("no", "home")])
 def test_guests_leave_a_hung_disk_only_for_a_peer_that_has_suspended_its_standby(
         node: FakeNode, fit: str, decision: str) -> None:
@@ -58,11 +50,3 @@ def test_record_is_a_line_that_stops_the_playbook_upgrade(node: FakeNode) -> Non
     node.facts({"peer/local/firstfails": FAILS})
     [line] = [line for line in node.call("kc-status").stdout.splitlines() if "[reset]" in line]
     assert line.startswith("!")
-
-
-def test_reset_that_version_0_4_has_recorded_is_shown_until_its_file_is_removed(node: FakeNode) -> None:
-    node.facts({"peer/local/reset": "1700000000 sda", "local/reset": "1700000000 sdb"})
-    assert len(shown(node)) == 2
-    (node.run / "local/reset").unlink()
-    [line] = shown(node)
-    assert "its disk sda hung" in line and line.endswith("kc-standby on")

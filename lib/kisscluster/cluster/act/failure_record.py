@@ -37,10 +37,8 @@ def record_failures(call: Call, local: LocalNode, node: NodeFacts) -> None:
 
 
 def forget_failures(call: Call, local: LocalNode) -> None:
-    """End this node's record, and that of a peer whose version cannot do it."""
-    mine, peers = failure_flags(local)
-    peer_is_old = state_files.node_facts(local).alive and not local.run.has(Run.LOCAL.peer / peers)
-    for name in (mine, peers) if peer_is_old else (mine,):
-        if read_flag(local, name).yes:
-            call.note_typed()
-            set_flag(call, local, name, False)
+    """End this node's record."""
+    mine, _ = failure_flags(local)
+    if read_flag(local, mine).yes:
+        call.note_typed()
+        set_flag(call, local, mine, False)

@@ -19,7 +19,7 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 FOLDERS = (
     Run.RUNNING, Run.LOCAL.folder(Flags.STOPPED), Run.LOCAL.folder(Flags.UNFINISHED), Run.OUTGOING, Run.INCOMING,
     Run.FAILED, Run.OFF, Run.MISSED, Run.MOVED_AWAY, Run.UNREADY, Run.UNMOVABLE, Run.QUEUES, Run.WRONG, Run.HALTED,
-    Run.DEFINITION, Run.SHOWN, Run.SENT_TOLD, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
+    Run.DEFINITION, Run.SHOWN, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
     Run.LOCAL.folder(Flags.GENERATION), Run.FREEZING, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE, Run.OLD_KEYS,
     Run.USB, Run.PROGRESS, Run.OFFER, Run.STAYS_PAUSED, Run.WIRED, Run.OFFLINE, Run.AUTH, Run.MISSING_DISK,
     Run.CRASHED,

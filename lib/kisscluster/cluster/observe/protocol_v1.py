@@ -17,8 +17,8 @@ ABSENT_FACT = Run.DEADTIME  # every later release sends this fact
 OMITTED = (
     Run.UNREADY, Run.UNMOVABLE, Run.QUEUES, Run.WRONG, Run.HALTED, Run.DEFINITION, Run.SHOWN, Run.KVM, Run.PROCESSOR,
     Run.QEMU, Run.RESOURCES, Run.TELLS, Run.AGE, Run.VERSION, Run.CONFIRMED, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
-    Run.SENT_TOLD, Run.FREEZING, Run.DRILL, Run.OLD_KEYS, Run.USB, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE,
-    Run.SENT_HUNG, Run.SENT_NO_RESET, Run.OLD_RESET, Run.OFFER, Run.ZSTD, Run.PROGRESS, Run.MEMORY, Run.SWITCH,
+    Run.FREEZING, Run.DRILL, Run.OLD_KEYS, Run.USB, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE,
+    Run.SENT_HUNG, Run.SENT_NO_RESET, Run.OFFER, Run.ZSTD, Run.PROGRESS, Run.MEMORY, Run.SWITCH,
     Run.AUTH, Run.STAYS_PAUSED, Run.EMPTYING, Run.WIRED, Run.OFFLINE,
 )
 NAME = r"[a-z][a-z0-9_]{0,14}"  # protocol 1 rejects a datagram that contains any other name

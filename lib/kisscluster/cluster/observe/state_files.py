@@ -130,8 +130,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
             config=digest(config),
             unable=_unable(local, Whose.MINE) or bool(hung),
             hung=hung,
-            # A peer before 0.5 knows no record, and sends the guests back
-            failing=fails.yes and run.has(Run.LOCAL.peer / failure_flags(local)[0]),
+            failing=fails.yes,
             needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung) or is_stranded(peer_lan, links.lan)),
         ),
         peer=Side(
@@ -142,7 +141,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
             unable=_unable(local, Whose.PEERS) or bool(peer_hung),
             hung=peer_hung,
             failing=peer_fails.yes,
-            # An older peer may stay in standby, and so unfit
+            # The peer must confirm that it has suspended its standby
             needed=peer_is_needed and run.read(Run.FIT.peer) == "yes",
         ),
         maintenance=read_flag(local, Flags.MAINTENANCE).yes,

@@ -148,8 +148,6 @@ def tidy(call: Call, local: LocalNode) -> None:
         if one.over(int(clock.wall())):
             forget(call, local, key)
     with suppress(OSError):  # kc-status reports an unwritable folder
-        # A peer with 0.5 leaves to this node what the list names, and everything if there is no list
-        call.write_folder(local.run, Run.SENT_TOLD, {"list": "yes"})
         if not any(one.owed for one in sent.values()):
             call.remove(local.run, FAILED)
         if not local.run.has(Run.TELLS):

@@ -115,7 +115,7 @@ def look(local: LocalNode) -> Overview:
     found += find_differences(Pair(local, node, vms, absent))
     found += find_hung(local, node) + find_slow_link(local, node) + find_crashed(local, node)
     if not node.alive:
-        found += find_failing(local, node)
+        found += find_failing(local)
     found += not_yet + find_unsaved_pair(local) + find_unrestored(local)
     of_absent = tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent)
     found += config_problems(local, [line for line in errors if not line.startswith(of_absent)])

@@ -29,7 +29,7 @@ RENEWED = 3600.0  # seconds
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
     cards = {network: local.run.read(Run.PEER_CARD / network) or "" for network in ("production", "storage")}
     found = unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
-    found += find_utc_clocks(local, vms) + (find_failing(local, node) if node.alive else [])
+    found += find_utc_clocks(local, vms) + (find_failing(local) if node.alive else [])
     found += old_keys(local, node) + lost_usb_devices(local, node)
     if local.config.missing and not node.missing:
         found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))

@@ -2,12 +2,13 @@
 requires_ansible: ">=2.14.0"
 plugin_routing:
   modules:
-    check: &deprecated
-      deprecation:
+    check: &removed
+      tombstone:
+        removal_version: 0.11.0
         warning_text: Use kc-configure or the role kisscluster.pair.vms.
-    disk: *deprecated
-    grow: *deprecated
-    look: *deprecated
-    pieces: *deprecated
-    plan: *deprecated
-    resource: *deprecated
+    disk: *removed
+    grow: *removed
+    look: *removed
+    pieces: *removed
+    plan: *removed
+    resource: *removed

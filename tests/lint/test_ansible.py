@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import importlib
 import json
 import os
@@ -15,12 +16,14 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.lab import history, package
 from tests.lab.host import tool
 from tests.lint.project import ROOT, files, lint, text
 
 COLLECTION = ROOT / "ansible"
 ROLES = sorted(path.name for path in (COLLECTION / "roles").iterdir())
 DEBIAN = Path("/usr/bin/ansible-playbook")  # 2.14 on Debian 12; build/venv has what Debian 13 has
+REMOVED = ("check", "disk", "grow", "look", "pieces", "plan", "resource")
 
 
 @pytest.fixture(scope="module")
@@ -49,28 +52,49 @@ def surroundings(collection: Path) -> dict[str, str]:
     }
 
 
-@pytest.mark.parametrize(("module", "names"), [
-    ("base.config", "load load_vm load_vms"), ("base.exits", "Failure"), ("act.hardware", "identity newest"),
-    ("see.kernel", "processor"), ("cluster.commands.resync_checksums", "switch"),
-    ("cluster.decide.drbd_config", "options"), ("cluster.observe.kernel", "proc_drbd text_of"),
-    ("configure.api", "serve")])
-def test_python_functions_that_released_ansible_collections_import_still_exist(module: str, names: str) -> None:
-    """They do without what they miss: a new guest would silently get the oldest hardware."""
-    for name in names.split():
-        assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
+def test_collection_of_the_last_release_finds_all_that_it_imports_from_the_library(tmp_path: Path) -> None:
+    """Its deprecated modules do not count: its README tells users not to rely on them."""
+    plugins = history.extract(f"{package.RELEASED[-1]}:ansible/plugins", tmp_path)
+    sources = [path.read_text() for path in plugins.rglob("*.py") if path.parent.name != "deprecated"]
+    imports = [(node.module, alias.name) for source in sources if "\ndeprecated:" not in source
+               for node in ast.walk(ast.parse(source)) if isinstance(node, ast.ImportFrom)
+               for alias in node.names if node.module and node.module.startswith("kisscluster")]
+    assert ("kisscluster.configure.api", "serve") in imports
+    assert not [(module, name) for module, name in imports if not hasattr(importlib.import_module(module), name)]
+
+
+def test_collection_imports_only_what_the_library_of_the_last_release_has(tmp_path: Path) -> None:
+    """The playbook `upgrade` runs on nodes of that release."""
+    library = history.extract(package.RELEASED[-1], tmp_path, "lib", "ansible") / "lib"  # it links to the collection
+    imports = [line for path in COLLECTION.glob("plugins/**/*.py")
+               for line in re.findall(r"^ *(from kisscluster\b.*)", text(path), re.M)]
+    assert imports
+    subprocess.run(["/usr/bin/python3", "-c", "\n".join(imports)], cwd=library, env={}, check=True)
 
 
 @pytest.mark.long
-def test_ansible_doc_and_the_readme_mark_each_plugin_as_internal_or_deprecated(collection: Path) -> None:
-    rows = re.findall(r"^\| (stable|deprecated|internal) \| (.*?) \|", text("ansible/README.md"), re.M)
+@pytest.mark.parametrize("program", [str(DEBIAN), "ansible-playbook"])
+@pytest.mark.parametrize("module", [*(f"kisscluster.pair.{name}" for name in REMOVED), "plan"])
+def test_playbook_that_calls_a_removed_module_gets_an_error_that_names_the_role_vms(
+        collection: Path, tmp_path: Path, program: str, module: str) -> None:
+    play = {"hosts": "localhost", "gather_facts": False, "collections": ["kisscluster.pair"], "tasks": [{module: {}}]}
+    (tmp_path / "play.yml").write_text(json.dumps([play]))
+    done = subprocess.run([tool(program), f"{tmp_path}/play.yml"], env=os.environ | surroundings(collection),
+                          capture_output=True, text=True)
+    error = " ".join(done.stderr.split())
+    assert done.returncode and "has been removed" in error and "the role kisscluster.pair.vms" in error, error
+
+
+@pytest.mark.long
+def test_ansible_doc_and_the_readme_mark_each_plugin_as_stable_or_internal(collection: Path) -> None:
+    rows = re.findall(r"^\| (stable|internal) \| (.*?) \|", text("ansible/README.md"), re.M)
     in_readme = {name: status for status, names in rows for name in re.findall(r"`(\w+)`", names)}
     shown = {path.stem: "undocumented" for path in collection.glob("plugins/action/*.py")}
     for folder in {path.name for path in collection.glob("plugins/*")} - {"action", "module_utils"}:
         command = [tool("ansible-doc"), "--list", "--json", "-t", folder.removesuffix("s"), "kisscluster.pair"]
         listed = subprocess.check_output(command, env=os.environ | surroundings(collection))
         for name, summary in json.loads(listed).items():
-            status = re.search(r"\((internal|deprecated)\)$", summary)
-            shown[name.rpartition(".")[2]] = status[1] if status else "stable"
+            shown[name.rpartition(".")[2]] = "internal" if summary.endswith("(internal)") else "stable"
     assert shown == in_readme
     assert [name for name, status in shown.items() if status == "stable"] == ["settings"]
 
@@ -78,11 +102,6 @@ def test_ansible_doc_and_the_readme_mark_each_plugin_as_internal_or_deprecated(c
 @pytest.mark.parametrize("path", ["lib/kisscluster/__init__.py", "docs/dev/code.md", "ansible/README.md"])
 def test_python_library_is_marked_as_internal(path: str) -> None:
     assert re.search(r"library[^.]* internal", text(path))
-
-
-def test_only_deprecated_ansible_modules_use_the_code_of_release_0_3() -> None:
-    users = [path for path in COLLECTION.glob("plugins/**/*.py") if re.search(r"from \S*\.deprecated", text(path))]
-    assert users and all("\ndeprecated:" in text(path) for path in users)
 
 
 def test_ansible_lint_passes(collection: Path) -> None:

@@ -18,8 +18,7 @@ from tests.lint.project import COMMANDS, LIB, MODULES, ROOT, lint, text
 from tests.scenario.mutants import MUTANTS
 
 LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
-FOR_ANSIBLE = ["act", "see"]
-TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
+TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - set(LAYERS))
 OPEN_TO_TOOLS = ["observe", "decide", "peer_ssh", "arguments", "for_tools"]  # parts of cluster/
 ACTING_FOR_TOOLS = {
     "act.closed_ports", "act.cut_resync", "act.disk_role", "act.drbd", "act.flags", "act.markers", "act.reset",
@@ -206,7 +205,7 @@ def test_no_modules_of_the_backups_form_a_circle() -> None:
 
 
 def test_the_folder_of_commands_holds_only_commands() -> None:
-    """And an import path of released Ansible collections."""
+    """And an import path of the last release's Ansible collection."""
     others = {path.stem for path in LIB.glob("cluster/commands/*.py") if not path.stem.startswith("kc_")}
     assert others == {"__init__", "resync_checksums"}
 

@@ -120,10 +120,12 @@ def main() -> None:
     module = AnsibleModule(argument_spec=arguments, supports_check_mode=True)
     sys.path.insert(0, LIBRARY)
     try:
-        from kisscluster.cluster.commands.resync_checksums import switch
-    except ImportError:  # such a node could not mend a change that a power loss has interrupted
-        too_old = "a node lacks KISScluster 0.5"
-        module.exit_json(changed=False, enabled=False, faster=False, ssds=has_ssds(module), obstacle=too_old)
+        from kisscluster.cluster.act.resync_checksums import switch
+    except ImportError:
+        if not module.check_mode:
+            raise
+        reason = "a dry run does not install the package"
+        module.exit_json(changed=False, enabled=False, faster=False, ssds=has_ssds(module), obstacle=reason)
     enabled = module.params["enabled"]
     if enabled is None:
         module.exit_json(changed=False, **report(module))

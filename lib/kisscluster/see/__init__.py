@@ -1,1 +1,0 @@
-"""An import path that the Ansible collection uses, in every release."""

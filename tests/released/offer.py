@@ -1,4 +1,4 @@
-"""All that a script, a configuration or a playbook may rely on, as this tree has it."""
+"""What scripts and playbooks may rely on, and what is made of stored data, as this tree has it."""
 
 from __future__ import annotations
 
@@ -21,7 +21,6 @@ import yaml
 from kisscluster.base.config import derived_mac, load, load_vms
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.quorum import FACTS
-from kisscluster.cluster.heartbeat.protocol import unseal
 from kisscluster.configure.decide.facts import Request
 from kisscluster.configure.decide.plan import plan
 from kisscluster.hypervisor.hardware import Volumes, identity
@@ -53,18 +52,15 @@ def conffiles() -> dict[str, str]:
     return {f"/{path}": hashlib.md5(text(path).encode()).hexdigest() for path in installed}
 
 
-def state() -> dict[str, Any]:
-    """The files that kisscluster-state(5) names, and the words in the line of `links`."""
+def state() -> dict[str, list[str]]:
+    """The files that kisscluster-state(5) lists, by the folder of the relative names, and the words in `links`."""
     page = text("man/kisscluster-state.5")
-    run, lib = re.split(r"^\.Ss .*/var/lib/kisscluster.*\n", page.split(".Sh FILES")[0], flags=re.M)
-    (words,) = re.findall(r"^\.It Pa links\n.*\n\.Li (.*) \.$", run, re.M)
-    files = {
-        folder: [name for names in re.findall(r"^\.It Pa (.*)", part, re.M) for name in names.split(" , ")]
-        for folder, part in (("/run/kisscluster", run), ("/var/lib/kisscluster", lib))
-    }
-    return {**files, "links": words.split()}
+    (words,) = re.findall(r"^\.It Pa links\n.*\n\.Li (.*) \.$", page, re.M)
+    files = [name for names in re.findall(r"^\.It Pa (.*)", page, re.M) for name in names.split(" , ")]
+    return {"/run/kisscluster": files, "links": words.split()}
 
 
+@cache
 def kept() -> dict[str, Any]:
     """What a node makes of the files that it kept over a reboot, and of a person's words."""
     with tempfile.TemporaryDirectory() as folder:
@@ -148,14 +144,6 @@ def machines(samples: Path) -> dict[str, str]:
     return out
 
 
-def heartbeat(sample: Path) -> dict[str, Any]:
-    """What is heard from a node that has not been upgraded yet."""
-    heard = unseal((sample.parent / "secret").read_bytes().strip(), bytes.fromhex(sample.read_text()))
-    assert heard, f"{sample.name} is not understood any more"
-    names = ("cluster", "node", "network", "boot", "seq", "heard", "facts")
-    return {name: getattr(heard, name) for name in names}
-
-
 # Ansible
 
 
@@ -203,6 +191,11 @@ def modules() -> dict[str, ModuleType]:
         return {path.stem: loaded(path) for path in sorted(COLLECTION.glob("plugins/modules/*.py"))}
 
 
+def stable_modules() -> list[str]:
+    (row,) = re.findall(r"^\| stable \| (.*?) \|", text("ansible/README.md"), re.M)
+    return re.findall(r"`(\w+)`", row)
+
+
 def module(name: str) -> dict[str, Any]:
     """The options that a module lets Ansible check."""
     found = modules()[name]
@@ -216,7 +209,7 @@ def definitions(samples: Path) -> dict[str, Any]:
     folder = samples / "definitions"
     request = Request({str(path.relative_to(folder)): path.read_text("latin-1") for path in folder.rglob("*.yml")})
     nodes = empty_nodes(request)
-    nodes[1].hardware = list(range(1, 9))  # a peer with 0.4: web1 is new, and gets the newest that both nodes have
+    nodes[1].hardware = list(range(1, 9))  # as recorded: web1 is new, and gets the newest that both nodes have
     made = plan(request, nodes)
     numbers = {
         name: {"port": record["port"], **{disk["path"]: disk["minor"] for disk in record["disks"]}}
@@ -225,22 +218,22 @@ def definitions(samples: Path) -> dict[str, Any]:
     return {"numbers": numbers, "conf": {name: text.splitlines() for name, text in confs(made).items()}}
 
 
-# These parts read no sample, so the records share their results
-COMMON: dict[str, Callable[[], Any]] = {
-    **{one.__name__: cache(one) for one in (exits, what_if, state, kept, units, guests, roles, playbooks, conffiles)},
-    **{command: cache(partial(offered, command)) for command in COMMANDS},
-    **{f"module {path.stem}": cache(partial(module, path.stem)) for path in COLLECTION.glob("plugins/modules/*.py")},
-}
-
-
-def parts(samples: Path) -> dict[str, Callable[[], Any]]:
-    """Each part of the interface, by its name in the records."""
+def interface() -> dict[str, Callable[[], Any]]:
+    """Each part of the interface, by its name in the record."""
     return {
-        **COMMON,
-        **{find.__name__: partial(find, samples) for find in (handlers, doctor, machines, definitions)},
-        **{f"configuration {one.parent.name}": partial(configuration, one.parent) for one in samples.glob("*/*.conf")},
-        **{f"heartbeat {one.stem}": partial(heartbeat, one) for one in samples.glob("*.hex")},
+        **{find.__name__: find for find in (exits, what_if, state, units, roles, playbooks, conffiles)},
+        **{command: partial(offered, command) for command in COMMANDS},
+        **{f"module {name}": partial(module, name) for name in stable_modules()},
     }
 
 
-PARTS = parts(SAMPLES)  # record.py reads this name in every release
+def stored(samples: Path) -> dict[str, Callable[[], Any]]:
+    """Each part about stored data, by its name in the records."""
+    return {
+        **{find.__name__: find for find in (kept, guests)},
+        **{find.__name__: partial(find, samples) for find in (handlers, doctor, machines, definitions)},
+        **{f"configuration {one.parent.name}": partial(configuration, one.parent) for one in samples.glob("*/*.conf")},
+    }
+
+
+PARTS = interface() | stored(SAMPLES)  # in_release.py reads this name in the release's tree

@@ -53,7 +53,6 @@ def play(command: str, scene: Scene, *options: str) -> str:
     """Return the standard output. Each call gets a new node, because most commands change theirs."""
     with tempfile.TemporaryDirectory() as folder:
         node = scene.node(Path(folder))
-        node.facts({"peer/local/fit": "yes"})  # the first release needs this
         put(node.base / "meminfo", "MemTotal: 8388608 kB\nMemAvailable: 4194304 kB")
         arguments = [word.format(base=folder, root=ROOT) for word in scene.arguments.split()]
         prepared = scene.prepare(node) if scene.prepare else None

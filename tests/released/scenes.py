@@ -1,4 +1,4 @@
-"""The calls whose output is recorded. The records refer to them by name, so add a scene instead of changing one."""
+"""The calls whose output is recorded. The record refers to them by name, so add a scene instead of changing one."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ class Scene(NamedTuple):
     prepare: Callable[[FakeNode], object] | None = None  # a context manager that it returns encloses the call
     status: int = 0
     node: type[FakeNode] = FakeNode
-    since: str = ""  # the first version with this call, if the command is older
 
 
 SCENES: dict[str, dict[str, Scene]] = {
@@ -31,7 +30,7 @@ SCENES: dict[str, dict[str, Scene]] = {
         "bad configuration": Scene("", situations.bad_configuration, 3),
     },
     "kc-compare": {"equal copies": Scene("--share 100 web1", situations.equal_copies)},
-    "kc-configure": {"a new guest": Scene("", situations.silent_login, node=ConfigurePair)},
+    "kc-configure": {"a new guest": Scene(node=ConfigurePair)},
     "kc-console": {
         "the input ends": Scene("web1", situations.serial_port),
         "the guest is off": Scene("web1", status=1),
@@ -54,7 +53,7 @@ SCENES: dict[str, dict[str, Scene]] = {
         "the peer is alive": Scene("--confirm", status=107),
     },
     "kc-fence-peer": {"the peer is dead": Scene("web1", situations.frozen, 5)},
-    "kc-heartbeat": {  # the daemon prints no result; tests/net runs it beside each release
+    "kc-heartbeat": {  # the daemon prints no result; tests/net runs it beside the last release
         "could start": Scene("--dry-run", situations.has_secret),
         "no secret": Scene("--dry-run", status=78),
     },
@@ -65,13 +64,13 @@ SCENES: dict[str, dict[str, Scene]] = {
     },
     "kc-list": {
         "healthy": Scene("", make_healthy),
-        "much to report": Scene("", situations.much_to_report, since="0.3"),
+        "much to report": Scene("", situations.much_to_report),
     },
     "kc-log": {"both nodes": Scene("--since 2026-12-21 --until 2026-12-22", situations.has_journal)},
     "kc-maintenance": {"begins": Scene("on"), "ends": Scene("off"), "is off": Scene("status", status=1)},
     "kc-metrics": {
         "healthy": Scene("", make_healthy),
-        "much to report": Scene("", situations.much_to_report, since="0.3"),
+        "much to report": Scene("", situations.much_to_report),
     },
     "kc-migrate": {"migrates": Scene("web1", situations.migration_succeeds)},
     "kc-monitor": {
@@ -107,7 +106,7 @@ SCENES: dict[str, dict[str, Scene]] = {
     },
     "kc-restore": {
         "restores": Scene("--yes --scratch {base} web1", situations.backed_up),
-        "lists": Scene("", situations.backed_up, since="0.3"),
+        "lists": Scene("", situations.backed_up),
     },
     "kc-rollback": {"rolls back": Scene("--yes web1", situations.has_snapshot)},
     "kc-snapshot": {
@@ -118,8 +117,8 @@ SCENES: dict[str, dict[str, Scene]] = {
     "kc-status": {
         "healthy": Scene("", make_healthy),
         "a guest has failed": Scene("", situations.guest_failed, 1),
-        "a snapshot": Scene("", situations.has_snapshot, 1, since="0.2"),
-        "much to report": Scene("", situations.much_to_report, 1, since="0.3"),
+        "a snapshot": Scene("", situations.has_snapshot, 1),
+        "much to report": Scene("", situations.much_to_report, 1),
     },
     "kc-vm-start": {
         "starts": Scene("web1", lambda node: node.qemu()),

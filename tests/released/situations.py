@@ -1,4 +1,4 @@
-"""The states of a node in which scenes.py calls the commands. Every release must understand them."""
+"""The states of a node in which scenes.py calls the commands."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
+from kisscluster import VERSION
 from tests.cli.busy_process import busy_guest
 from tests.cli.doctor_node import SYSTEMCTL_SHOW
 from tests.cli.drbd_guest import drbd_guest, take_snapshot
@@ -77,17 +78,11 @@ def equal_copies(node: FakeNode) -> None:
     """DRBD's comparison finds no difference."""
     node.volumes("web1", {0: 1 << 20}, 11)
     make_healthy(node)
-    node.facts({"peer/local/version": "0.2"})
+    node.facts({"peer/local/version": VERSION})
     program(node, "ssh", LOG_IN)
     (node.base / "kmsg").touch()
     done = "6,1,1,-;drbd web1/0 drbd11: Online verify done (total 1 sec; paused 0 sec; 4 K/sec)"
     node.answer("drbdadm", "--", f"echo '{done}' >> {node.base}/kmsg")
-
-
-def silent_login(node: FakeNode) -> None:
-    """Until 0.2, kc-configure failed if the peer's shell printed a greeting."""
-    ssh = node.base / "bin/ssh"
-    ssh.write_text("".join(line for line in ssh.read_text().splitlines(keepends=True) if "Welcome" not in line))
 
 
 def has_secret(node: FakeNode) -> None:
@@ -171,12 +166,11 @@ def serial_port(node: FakeNode) -> Iterator[None]:
 
 
 @contextmanager
-def real_guest(node: FakeNode) -> Iterator[Site]:
+def real_guest(node: FakeNode) -> Iterator[None]:
     """The folder `store` takes its backups."""
     require("namespaces")
-    with closing(Site(node, "folder")) as site:
-        node.configure()  # 0.1 lacks the key `backup`
-        yield site
+    with closing(Site(node, "folder")):
+        yield
 
 
 @contextmanager

@@ -1,8 +1,8 @@
-"""Nothing in the record of any release is gone, has another name, or has become stricter."""
+"""The two promises: the last release's interface is still there, and every release's stored data mean the same."""
 
 from __future__ import annotations
 
-import re
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -10,31 +10,22 @@ from typing import Any
 import pytest
 
 from kisscluster import VERSION
+from kisscluster.cluster.heartbeat.protocol import unseal
 from tests.lab import history
 from tests.lab.package import RELEASED
-from tests.lint.project import COMMANDS, ROOT, text
-from tests.released.offer import parts, yaml
+from tests.lint.project import COMMANDS, ROOT
+from tests.released import offer
 from tests.released.outputs import output
-from tests.released.record import RECORDS, is_newer
+from tests.released.record import INTERFACE, STORED, read
 from tests.released.scenes import SCENES
 
-RECORDED = {file.stem: yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(RECORDS.glob("*.yml"))}
-PARTS = sorted({part for record in RECORDED.values() for part in record["interface"]})
-CALLS = sorted({(command, name) for outputs in (SCENES, *(record["outputs"] for record in RECORDED.values()))
+[(LAST, PROMISED)] = read(INTERFACE).items()
+DATA = read(STORED)
+CALLS = sorted({(command, name) for outputs in (SCENES, PROMISED["outputs"])
                 for command, scenes in outputs.items() for name in scenes})
-# Here a later release promised the opposite, so no code can keep both promises. The later one counts.
-CONTRADICTED = {
-    # 0.2: dpkg asks no question about this file
-    "f08fbe7: conffiles: /etc/kisscluster/kisscluster.conf is gone",
-    # 0.2, like 26c90a7: a fence command must succeed, unless the administrator has set a limit
-    "f08fbe7: configuration highest: fence_timeout: was 30.0, is None",
-    "f08fbe7: configuration lowest: fence_timeout: was 30.0, is None",
-    "f08fbe7: configuration plain: fence_timeout: was 30.0, is None",
-    "f08fbe7: roles: kisscluster: variables: kisscluster_fence_timeout: default: was 30, is ''",
-    "f08fbe7: roles: kisscluster: variables: kisscluster_fence_timeout: type: was 'float', is 'str'",
-    # 0.4: an upgrade resets no machine unasked
-    "08077b03: roles: upgrade: variables: upgrade_drill: default is gone",
-}
+# 26c90a7 and all from 0.2 on read these files the other way: a fence command must succeed, unless a limit is set
+CONTRADICTED = {f"f08fbe7: configuration {sample}: fence_timeout: was 30.0, is None"
+                for sample in ("highest", "lowest", "plain")}
 # These lists may only shrink. All others may only grow.
 DEMANDS = {"needs", "complaints"}
 
@@ -56,40 +47,35 @@ def lost(old: Any, new: Any, where: str) -> Iterator[str]:
         yield f"{where}: was {old!r}, is {new!r}"
 
 
-@pytest.fixture(scope="module")
-def samples(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """The input files from which each record was made."""
-    return {commit: history.extract(f"{record['samples']}:tests/released/samples", tmp_path_factory.mktemp("samples"))
-            for commit, record in RECORDED.items()}
+# The last release's interface
 
 
-@pytest.mark.parametrize("part", PARTS)
-def test_released_interface_is_still_there(part: str, samples: dict[str, Path]) -> None:
-    missed: list[str] = []
-    for commit, record in RECORDED.items():
-        if part in record["interface"]:
-            find = parts(samples[commit]).get(part)
-            assert find, f"{commit}: {part} is gone"
-            missed += lost(record["interface"][part], find(), f"{commit}: {part}")
-    broken = [line for line in missed if line not in CONTRADICTED]
-    assert not broken, "\n".join(broken)
+@pytest.mark.parametrize("part", sorted(PROMISED["parts"].keys() - {"state"}))
+def test_interface_of_the_last_release_is_still_there(part: str) -> None:
+    find = offer.interface().get(part)
+    assert find, f"{part} is gone"
+    missed = list(lost(PROMISED["parts"][part], find(), part))
+    assert not missed, "\n".join(missed)
 
 
-def test_only_what_0_4_had_already_changed_counts_as_contradicted() -> None:
-    """So that list cannot excuse a new break. Values are left out, because the releases' samples differ."""
-    changed = {line.partition(": was ")[0] for commit in RELEASED[:RELEASED.index("db285af2")]
-               for line in lost(RECORDED[commit]["interface"], RECORDED["db285af2"]["interface"], commit)}
-    assert {line.partition(": was ")[0] for line in CONTRADICTED} <= changed
+def test_links_has_the_words_of_the_last_release() -> None:
+    """tests/lint/test_state_names.py looks for the record's state files in the catalogue."""
+    assert not list(lost(PROMISED["parts"]["state"]["links"], offer.state()["links"], "links"))
 
 
 @pytest.mark.parametrize(("command", "name"), CALLS)
-def test_released_output_is_still_there(command: str, name: str) -> None:
-    """A scene that no record has yet is played too, so that it works when the next release is recorded."""
+def test_output_of_the_last_release_is_still_there(command: str, name: str) -> None:
+    """A scene that the record lacks is played too, so that it works when the next release is recorded."""
     assert name in SCENES.get(command, {}), f"{command}: the recorded scene {name!r} is gone from scenes.py"
-    now = output(command, SCENES[command][name])
-    missed = [line for commit, record in RECORDED.items()
-              for line in lost(record["outputs"].get(command, {}).get(name, {}), now, f"{commit}: {command}")]
+    promised = PROMISED["outputs"].get(command, {}).get(name, {})
+    missed = list(lost(promised, output(command, SCENES[command][name]), command))
     assert not missed, "\n".join(missed)
+
+
+def test_heartbeat_of_the_last_release_is_read_whole() -> None:
+    sample = PROMISED["heartbeat"]
+    heard = unseal(sample["secret"].encode(), bytes.fromhex(sample["datagram"]))
+    assert heard and {name: getattr(heard, name) for name in sample["fields"]} == sample["fields"]
 
 
 def test_every_command_has_a_scene_in_which_it_succeeds() -> None:
@@ -98,36 +84,54 @@ def test_every_command_has_a_scene_in_which_it_succeeds() -> None:
                 if success.get(command, 0) not in {scene.status for scene in SCENES.get(command, {}).values()}]
 
 
-def test_every_release_has_a_record_with_all_its_commands_and_modules() -> None:
-    assert set(RECORDED) == set(RELEASED)
-    for commit, record in RECORDED.items():
-        commands = history.git("ls-tree", "--name-only", f"{commit}:bin").decode().split()
-        modules = history.git("grep", "-l", "^def main", commit, "ansible/plugins/modules").decode().split()
-        assert {command for command, scenes in record["outputs"].items() if scenes} == set(commands), commit
-        assert {*commands, *(f"module {Path(file).stem}" for file in modules)} <= set(record["interface"]), commit
+# Every release's stored data
+
+
+@pytest.fixture(scope="module")
+def samples(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+    """The input files from which each record was made."""
+    return {commit: history.extract(f"{record['samples']}:tests/released/samples", tmp_path_factory.mktemp("samples"))
+            for commit, record in DATA.items()}
+
+
+@pytest.mark.parametrize("part", sorted({part for record in DATA.values() for part in record["parts"]}))
+def test_stored_data_of_every_release_are_read_as_before(part: str, samples: dict[str, Path]) -> None:
+    missed: list[str] = []
+    for commit, record in DATA.items():
+        if part in record["parts"]:
+            find = offer.stored(samples[commit]).get(part)
+            assert find, f"{commit}: {part} is gone"
+            missed += lost(record["parts"][part], find(), f"{commit}: {part}")
+    broken = [line for line in missed if line not in CONTRADICTED]
+    assert not broken, "\n".join(broken)
+
+
+# The records themselves
+
+
+def test_last_release_has_a_record_of_its_interface_and_every_release_one_of_its_data() -> None:
+    assert (LAST, set(DATA)) == (RELEASED[-1], set(RELEASED))
+    commands = set(history.git("ls-tree", "--name-only", f"{LAST}:bin").decode().split())
+    assert {command for command, scenes in PROMISED["outputs"].items() if scenes} == commands
+    assert commands <= PROMISED["parts"].keys()
 
 
 def test_every_record_is_as_it_was_first_committed() -> None:
+    files = [*INTERFACE.glob("*.yml"), *STORED.glob("*.yml")]
     added = history.git("log", "--full-history", "--diff-filter=A", "--no-renames", "--raw", "--format=", "--",
-                        str(RECORDS)).decode().splitlines()
+                        *map(str, files)).decode().splitlines()
     first = {path: blob for *_, blob, _, path in map(str.split, filter(None, added))}  # the oldest commit comes last
     assert first, "git knows no record"
     for path, blob in first.items():
-        is_same = (ROOT / path).exists() and (ROOT / path).read_bytes() == history.git("show", blob)
+        is_same = (ROOT / path).read_bytes() == history.git("show", blob)
         assert is_same, f"a record is never changed; mend the product, and type: git show {blob} > {path}"
-
-
-def test_manual_promises_no_internal_state_file_that_is_newer_than_0_5() -> None:
-    """The next record would keep it for good. Name it under "All other files" instead."""
-    heads = re.findall(r"^\.It Pa (.*)", text("man/kisscluster-state.5").partition(".Ss Internal files")[2], re.M)
-    promised = {name for head in heads for name in head.split(" , ")}
-    assert promised and promised <= set().union(*RECORDED["2974fc89"]["interface"]["state"].values())
 
 
 def test_the_version_is_higher() -> None:
     """An upgrade installs only what is newer, and an administrator asks each node what it has."""
-    last = RECORDED[RELEASED[-1]]["version"]
-    assert is_newer(VERSION, last), f"{last} is released, and this is {VERSION}: begin a new entry in debian/changelog"
+    last = PROMISED["version"]
+    is_newer = subprocess.run(["dpkg", "--compare-versions", VERSION, "gt", last]).returncode == 0
+    assert is_newer, f"{last} is released, and this is {VERSION}: begin a new entry in debian/changelog"
 
 
 @pytest.mark.parametrize(("old", "new", "missed"), [

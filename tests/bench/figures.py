@@ -135,13 +135,14 @@ def idle_nodes() -> Iterator[Figure]:
 
 
 def idle_beside_release() -> Iterator[Figure]:
-    """An idle node with twenty guests, with systemd's work, beside version 0.5."""
+    """An idle node with twenty guests, with systemd's work, beside the last release."""
     shares = []
-    for deb in (package.deb(), package.released("2974fc89")):
+    for deb in (package.deb(), package.released(package.RELEASED[-1])):
         with crowd(20, deb) as pair:
             shares.append(100 * idle_share(pair))
     now, before = shares
-    yield Figure("idle container, 20 guests", now / before, 0.65, "times 0.5", f"{now:.2f} and {before:.2f} %")
+    remark = f"{now:.2f} %, and {before:.2f} % with the last release"
+    yield Figure("idle container, 20 guests", now / before, 1.2, "times", remark)
 
 
 def containers() -> Iterator[Figure]:

@@ -1,4 +1,4 @@
-"""Our rules work beside the administrator's firewall, arrive with an upgrade, and leave with the package."""
+"""Our rules work beside the administrator's firewall, and leave with the package."""
 
 import re
 from collections.abc import Iterator
@@ -7,10 +7,9 @@ from contextlib import closing
 import pytest
 
 from tests.container.conftest import connected, make_healthy, ready, runs
-from tests.container.preparation import copy_package
 from tests.lab import package
 from tests.lab.container import ContainerPair
-from tests.lab.pair import NODES, PRODUCTION, STORAGE, has_all_writes, other
+from tests.lab.pair import NODES, PRODUCTION, STORAGE, other
 from tests.lab.probe import reached
 from tests.lint.project import ROOT
 
@@ -68,29 +67,3 @@ def test_removal_of_the_package_removes_only_our_table(nodes: ContainerPair) -> 
     wait_until_closed(nodes)
     nodes.run("node1", "nft add table inet theirs && kc-standby --wait on && dpkg -r kisscluster", timeout=120)
     assert nodes.run("node1", "nft list tables").stdout == "table inet theirs\n"
-
-
-def lose_power(pair: ContainerPair, victim: str) -> None:
-    pair.power_off(victim)
-    pair.power_on(victim)
-    pair.wait(lambda: connected(pair) and has_all_writes(pair), 90, f"the mirror connects after {victim} has booted")
-    for node in NODES:  # the imitation of DRBD would connect despite a secret on one node
-        assert "cram-hmac-alg" not in pair.run(node, "drbdadm dump").stdout
-
-
-@pytest.mark.rare
-def test_mirror_connects_again_if_either_node_loses_power_at_any_step_of_the_upgrade_from_0_4() -> None:
-    release = package.released("db285af2")
-    with closing(ContainerPair(release)) as pair:
-        make_healthy(pair)
-        assert not is_closed(pair, "node1")
-        for node in NODES:
-            copy_package(pair, node, path="/root/new.deb")
-            for step in ("dpkg --unpack /root/new.deb", "dpkg --configure kisscluster"):
-                pair.run(node, f"{step} </dev/null", timeout=120)
-                for victim in (other(node), node):
-                    lose_power(pair, victim)
-        wait_until_closed(pair)
-        copy_package(pair, "node1", release, "/root/old.deb")
-        pair.run("node1", "dpkg -i /root/old.deb </dev/null", timeout=120)
-        assert not pair.run("node1", "nft list tables").stdout

@@ -13,15 +13,12 @@ import pytest
 from kisscluster.base.state_names import Lock
 from tests.cli.terminal import Terminal, on_terminal
 from tests.container.conftest import healthy, ready, runs
-from tests.container.preparation import STORE, copy_package, set_up_ssh
+from tests.container.preparation import STORE, set_up_ssh
 from tests.lab import package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.hours
-
-RELEASE = "1a27b63a"  # 0.7, which has no --anywhere
-WITHOUT_DESTINATION = "ef8c5f74"  # 0.8
 
 
 @pytest.fixture
@@ -90,16 +87,13 @@ def test_guest_of_the_peer_is_managed_from_this_node(pair: ContainerPair, prompt
     pair.wait(lambda: runs(pair, "web2", "node1"), 30, "web2 writes on node1")
 
 
-def test_backup_reaches_an_older_peer_on_either_network_or_fails_soon(pair: ContainerPair, prompt: Terminal) -> None:
+def test_backup_reaches_the_peer_on_either_network_or_fails_soon(pair: ContainerPair, prompt: Terminal) -> None:
     def fails_soon(status: int) -> str:
         begun = time.monotonic()
         output = typed(prompt, "kc-backup web2", status)
         assert time.monotonic() - begun < 10
         return output
 
-    copy_package(pair, "node2", package.released(RELEASE))
-    pair.run("node2", "dpkg -i /tmp/new.deb && ! kc-backup --help | grep anywhere", 120)
-    wait_for(pair, "kc-monitor --anywhere web2 qmp query-status")
     back_up(pair, prompt)
     assert json.loads(pair.run("node1", "kc-backup --anywhere --json web2", 120).stdout)["vm"] == "web2"
 
@@ -144,12 +138,7 @@ def test_destination_that_is_typed_on_both_nodes_at_once_moves_the_guest_once(pa
     assert done.returncode == 2 and "expected node1 or node2" in done.stderr
 
 
-@pytest.mark.parametrize("is_older", [False, True], ids=["same version", "0.8"])
-def test_destination_works_through_sudo(pair: ContainerPair, prompt: Terminal, is_older: bool) -> None:
-    if is_older:
-        copy_package(pair, "node2", package.released(WITHOUT_DESTINATION))
-        pair.run("node2", "dpkg -i /tmp/new.deb", 120)
-        wait_for(pair, "grep -x 0.8 /run/kisscluster/peer/local/version && kc-migrate -n web1")
+def test_destination_works_through_sudo(pair: ContainerPair, prompt: Terminal) -> None:
     pair.run("node1", "useradd anna && echo 'anna ALL=NOPASSWD:SETENV: ALL' > /etc/sudoers.d/anna")
     for destination in ("node1", "node1", "node2", "node2"):
         line = f"runuser -u anna -- sudo -E kc-migrate web2 --to {destination}"

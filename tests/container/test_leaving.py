@@ -140,15 +140,6 @@ def test_restart_of_a_guest_that_cannot_migrate_ends_with_the_standby_and_contin
     pair.wait(lambda: runs(pair, VM, "node2"), PATIENCE, "it has booted on node2")
 
 
-def test_upgrade_from_0_5_lifts_the_guests_memory_limits():
-    with closing(ContainerPair(package.released("2974fc89"))) as pair:
-        make_healthy(pair)
-        copy_package(pair, "node1", path="/root/new.deb")
-        pair.run("node1", "dpkg -i /root/new.deb </dev/null", PATIENCE)
-        limits = [pair.run(node, "systemctl show -P MemoryMax kc-vm@web1 kc-vm@web2").stdout for node in NODES]
-        assert [set(text.split()) == {"infinity"} for text in limits] == [True, False]
-
-
 def test_pair_of_the_last_release_and_this_version_reboots_either_node_without_a_restart():
     with closing(ContainerPair(package.released(package.RELEASED[-1]))) as pair:
         make_healthy(pair)

@@ -1,4 +1,4 @@
-"""Compressed migrations between Debian 13 (node1) and 12 (node2), and plain ones with the last release."""
+"""Compressed migrations between Debian 13 (node1) and 12 (node2)."""
 
 from __future__ import annotations
 
@@ -78,13 +78,3 @@ def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_k
         pair.wait(lambda: runs(pair, VM, there) and ready(pair), PATIENCE, "the guest has arrived")  # noqa: B023
         assert migration.digest(pair, there, VM, MEMORY) == digest
         assert ("without compression" in pair.journal(node)) == (victim == "receiving QEMU")
-
-
-def test_migrations_to_and_from_version_0_3_are_uncompressed(pair: ContainerPair) -> None:
-    """The guest reaches node2 compressed. After the downgrade, that node even keeps reporting that it can compress."""
-    assert migrate(pair, "node1") < 0.6
-    (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released("08077b03").read_bytes())
-    pair.run("node2", "dpkg -i /root/old.deb </dev/null", PATIENCE)
-    pair.wait(lambda: ready(pair), PATIENCE, "both nodes are healthy")
-    for node in ("node2", "node1"):
-        assert migrate(pair, node) > 0.9

@@ -11,7 +11,8 @@ import pytest
 from tests.container.conftest import make_healthy
 from tests.container.nights import RUN_NIGHT, Calendar, install_shifted_clock, stored_backups
 from tests.container.notifications import received
-from tests.container.preparation import NOT_IN_CONTAINERS, STORE, copy_package, set_up_ssh
+from tests.container.preparation import NOT_IN_CONTAINERS, STORE, set_up_ssh
+from tests.container.stopped_upgrade import upgrade_stopped
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import ControlMachine
@@ -49,7 +50,7 @@ def pair() -> Iterator[ContainerPair]:
 
 
 def settle(pair: ContainerPair) -> None:
-    """Stop the timers that a restart has started, and wait until the nodes hear each other and mirror all disks."""
+    """Stop the timers that a boot has started, and wait until the nodes hear each other and mirror all disks."""
     mirrored = f"test $(grep -c UpToDate/UpToDate $KC_PROC_DRBD) = {len(GUESTS)}"
     ready = f"{mirrored} && /usr/bin/kc-status | grep -q 'home: both nodes are'"
     for node in NODES:
@@ -64,9 +65,7 @@ def edit(pair: ContainerPair, script: str) -> None:
 
 
 def upgrade(pair: ContainerPair) -> None:
-    for node in NODES:
-        copy_package(pair, node, path="/root/new.deb")
-        pair.run(node, "dpkg -i /root/new.deb </dev/null", SOON)
+    upgrade_stopped(pair)
     settle(pair)
 
 

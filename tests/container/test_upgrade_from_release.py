@@ -1,20 +1,27 @@
-"""A pair that a release has set up is upgraded to this checkout, and downgraded again. Nothing is lost."""
+"""A running pair of the last release is upgraded and downgraded, and a stopped pair of each older one is upgraded."""
 
 from __future__ import annotations
 
 import re
-import shlex
 import time
 from collections.abc import Iterator
 from contextlib import closing
-from pathlib import Path
+from functools import partial
 
 import pytest
 
-from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, stored_files
+from tests.container.checks import (
+    MAX_PAUSE,
+    assert_no_write_lost,
+    assert_ran_at_home,
+    run_failover_once,
+    state_file,
+    stored_files,
+)
 from tests.container.conftest import make_healthy, ready, runs, third_guest
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import copy_package, renew_without_guests
+from tests.container.stopped_upgrade import BY_PREVIOUS, STOPPED, upgrade_stopped
 from tests.lab import container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
@@ -24,6 +31,8 @@ from tests.lab.setup import CONFIG
 pytestmark = pytest.mark.hours
 
 SOON = 30.0  # seconds
+CRITICAL = 2  # of kc-check
+*OLDER, LAST = package.RELEASED
 GUESTS = ("web1", "web2")
 HOUSEKEEPING = ("kc-housekeeping.path", "kc-housekeeping.timer")
 TICK = ("kc-failover.path", "kc-failover.timer")
@@ -31,38 +40,16 @@ TICK = ("kc-failover.path", "kc-failover.timer")
 MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[\w:]+"
 
 
-# test_upgrade_playbook upgrades from the last release in CI
-@pytest.fixture(scope="module", params=package.RELEASED)
-def release(request: pytest.FixtureRequest) -> Path:
-    """The release's package."""
-    return package.released(request.param)
-
-
-@pytest.fixture(scope="module")
-def nodes(release: Path) -> Iterator[ContainerPair]:
-    """With the released package."""
-    with third_guest(), closing(ContainerPair(release)) as pair:
-        yield pair
-
-
 @pytest.fixture
-def released(nodes: ContainerPair) -> ContainerPair:
-    """A healthy pair with the released package. web3 is stopped by kc-vm-stop."""
-    make_healthy(nodes)
-    nodes.run("node1", "kc-vm-stop web3")
-    wait_until_ready(nodes)
-    return nodes
-
-
-@pytest.fixture
-def upgraded(nodes: ContainerPair, request: pytest.FixtureRequest) -> ContainerPair:
-    """The same pair with this checkout's package. The previous test's pair is reused if it has that."""
-    installed = "dpkg-query -Wf '${Package}_${Version}_all.deb' kisscluster"
-    if nodes.spoiled or any(nodes.run(node, installed).stdout != package.deb().name for node in NODES):
-        request.getfixturevalue("released")
-        for node in NODES:
-            upgrade(nodes, node)
-    return nodes
+def pair(commit: str) -> Iterator[ContainerPair]:
+    """A healthy pair with that release's package. web3 is stopped by kc-vm-stop."""
+    with third_guest(), closing(ContainerPair(package.released(commit))) as made:
+        make_healthy(made)
+        made.run("node1", "kc-vm-stop web3")
+        wait_until_ready(made)
+        for vm in GUESTS:
+            mark(made, VMS[vm].home, vm)
+        yield made
 
 
 def hardware(pair: ContainerPair, vm: str, node: str) -> set[str]:
@@ -70,11 +57,27 @@ def hardware(pair: ContainerPair, vm: str, node: str) -> set[str]:
     return set(re.findall(MACHINE, line))
 
 
+def install(pair: ContainerPair, node: str, commit: str = "", is_refused: bool = False) -> str:
+    """Install that release or this checkout with apt-get, without a terminal. Return the output."""
+    copy_package(pair, node, package.released(commit) if commit else None, "/root/kisscluster.deb")
+    command = "apt-get install --yes --reinstall --allow-downgrades /root/kisscluster.deb </dev/null 2>&1"
+    done = pair.run(node, command, timeout=60, check=False)
+    assert bool(done.returncode) == is_refused, done.stdout
+    return done.stdout
+
+
 def upgrade(pair: ContainerPair, node: str) -> None:
-    """Upgrade with apt-get, without a terminal."""
-    copy_package(pair, node, path=f"/root/{package.deb().name}")
-    pair.run(node, "cd /root && apt-get install ./kisscluster_*.deb </dev/null", timeout=60)
+    install(pair, node)
     assert_one_failover_timer(pair, node)
+
+
+def assert_refused(pair: ContainerPair, node: str, reason: str) -> None:
+    """The message has the manual's commands, and dpkg keeps the installed version."""
+    state = "dpkg --audit && dpkg --verify kisscluster && dpkg-query -Wf '${Status} ${Version}' kisscluster"
+    before = pair.run(node, state).stdout
+    output = install(pair, node, is_refused=True)
+    assert reason in output and all(line in output for line in BY_PREVIOUS.lines + STOPPED.lines), output
+    assert pair.run(node, state).stdout == before and "install ok installed" in before
 
 
 def units(pair: ContainerPair, node: str) -> set[str]:
@@ -110,37 +113,33 @@ def reports_stopped_guest(pair: ContainerPair, node: str) -> bool:
     return "stopped by " in pair.run(node, "kc-status", check=False).stdout
 
 
-def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: ContainerPair) -> None:
-    """node1 is upgraded while its guest runs. node2 is first emptied by the release's own commands."""
-    pair = released
-    files = {node: stored_files(pair, node) for node in NODES}
-    machines = {vm: hardware(pair, vm, VMS[vm].home) for vm in GUESTS}
-    assert min(map(len, machines.values())) > 8 and "etc/kisscluster/vm/web3.conf" in files["node2"]
+def release_of(pair: ContainerPair, node: str) -> str:
+    return pair.run(node, "dpkg-query -Wf '${Version}' kisscluster").stdout
+
+
+def migrate(pair: ContainerPair, vm: str, node: str) -> None:
+    pair.wait(lambda: not pair.run(node, f"kc-migrate {vm}", 60, check=False).returncode, 2 * SOON, f"{vm} migrates")
+
+
+def assert_undisturbed(pair: ContainerPair, since: float) -> None:
     for vm in GUESTS:
-        mark(pair, VMS[vm].home, vm)
-    began = time.monotonic()
-    upgrade(pair, "node1")
-    wait_until_ready(pair)
-    for vm in GUESTS:
-        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
-    pair.run("node2", "kc-standby on --wait", timeout=60)
-    pair.wait(lambda: all(runs(pair, vm, "node1") for vm in GUESTS), SOON, "both run on node1, and nowhere else")
-    upgrade(pair, "node2")
-    pair.run("node2", "kc-standby off")
-    for node in NODES:
-        assert files[node].items() <= stored_files(pair, node).items()
-        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, node)
-        assert reports_stopped_guest(pair, node)
-    pair.wait(lambda: not pair.run("node1", "kc-migrate web2", 60, check=False).returncode, SOON, "web2 goes home")
-    for vm in GUESTS:
+        assert_ran_at_home(pair, vm, since, MAX_PAUSE)
         assert marked(pair, VMS[vm].home, vm), f"{vm} has booted"
-        assert pair.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
-    assert hardware(pair, "web1", "node1") == machines["web1"], "it still runs in the QEMU of the release"
-    for vm in GUESTS:
-        pair.run("node1", shlex.join(["kc-vm-stop", vm]), timeout=60)
-        pair.run("node1", shlex.join(["kc-vm-start", vm]), timeout=60)
-        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")
-        assert hardware(pair, vm, VMS[vm].home) == machines[vm], "it finds another machine when it boots"
+
+
+def assert_files_kept(pair: ContainerPair, files: dict[str, dict[str, str]]) -> None:
+    for node in NODES:
+        assert "etc/kisscluster/vm/web3.conf" in files[node]
+        assert files[node].items() <= stored_files(pair, node).items()
+        assert reports_stopped_guest(pair, node)
+
+
+def assert_boots_with(pair: ContainerPair, machines: dict[str, set[str]]) -> None:
+    for vm, machine in machines.items():
+        home = VMS[vm].home
+        pair.wait(partial(runs, pair, vm, home), SOON, f"{vm} runs at home")
+        assert not marked(pair, home, vm) and len(machine) > 8
+        assert hardware(pair, vm, home) == machine, "it finds another machine when it boots"
 
 
 def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
@@ -151,55 +150,139 @@ def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
     pair.wait(lambda: all(runs(pair, vm, survivor) for vm in GUESTS), SOON, "both run on the other node")
     pair.power_on(victim)
     (vm,) = (vm for vm in GUESTS if VMS[vm].home == victim)
-    home = f"kc-migrate {vm}"
-    pair.wait(lambda: not pair.run(survivor, home, 60, check=False).returncode, 2 * SOON, f"{vm} goes home")
+    migrate(pair, vm, survivor)
     assert reports_stopped_guest(pair, victim) and not pair.dots("web3").after(time.monotonic() - 1)
     for vm in GUESTS:
         assert_no_write_lost(pair, vm, VMS[vm].home)
 
 
-@pytest.mark.rare  # CI has the same faults in test_pair_faults
-@pytest.mark.parametrize("victim", NODES)
-def test_guests_fail_over_after_a_package_upgrade_from_a_release(upgraded: ContainerPair, victim: str) -> None:
-    fail_over_and_back(upgraded, victim)
-
-
-@pytest.mark.rare  # lint/test_package_life downgrades too
-def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerPair, release: Path) -> None:
-    """While the versions differ, each node loses power once."""
-    pair = upgraded
-    copy_package(pair, "node1", release, "/root/old.deb")
-    for node in NODES:
-        pair.run(node, f"sed -i '1i fence_timeout = 30' {CONFIG} && systemctl restart kc-heartbeat")
-    wait_until_ready(pair)
-    began = time.monotonic()
-    output = pair.run("node1", "dpkg -i /root/old.deb </dev/null 2>&1", timeout=60).stdout
-    if pair.run("node1", "kc-status -q", check=False).returncode == 78:
-        assert "does not understand the configuration" in output and "fence_timeout" in output
-        for node in NODES:
-            pair.run(node, f"sed -i 1d {CONFIG} && systemctl restart kc-heartbeat")
+@pytest.mark.parametrize("commit", [LAST])
+def test_running_pair_upgrades_and_goes_back_without_a_boot_of_a_guest(pair: ContainerPair) -> None:
+    """node1 is upgraded while its guest runs. node2 is first emptied by the release's own commands."""
     files = {node: stored_files(pair, node) for node in NODES}
-    wanted = re.findall(r"\S+\.(?:path|timer)", pair.run("node1", "systemctl show -P Wants kisscluster.target").stdout)
-    needs_nut = {"kc-power.timer"}
-    assert units(pair, "node1") >= {*TICK, *wanted} - needs_nut, "the release's units are not active"
-    program = pair.run("node1", "cat $KC_USERMODE_HELPER").stdout.strip()
-    pair.run("node1", f"test -x {program}")
-    wait_until_ready(pair)
-    for vm in GUESTS:
-        assert_ran_at_home(pair, vm, began, MAX_PAUSE)
-    for victim in reversed(NODES):
-        fail_over_and_back(pair, victim)
+    machines = {vm: hardware(pair, vm, VMS[vm].home) for vm in GUESTS}
+    began = time.monotonic()
     upgrade(pair, "node1")
     wait_until_ready(pair)
+    assert_undisturbed(pair, began)
     for node in NODES:
-        assert files[node].items() <= stored_files(pair, node).items()
+        migrate(pair, "web1", node)
+    pair.run("node2", "kc-standby on --wait", timeout=60)
+    pair.wait(lambda: all(runs(pair, vm, "node1") for vm in GUESTS), SOON, "both run on node1, and nowhere else")
+    upgrade(pair, "node2")
+    pair.run("node2", "kc-standby off")
+    migrate(pair, "web2", "node1")
+    wait_until_ready(pair)
+    assert_files_kept(pair, files)
     for vm in GUESTS:
-        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")
+        assert marked(pair, VMS[vm].home, vm), f"{vm} has booted"
+        assert pair.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
+        pair.run("node1", f"kc-vm-stop {vm} && kc-vm-start {vm}", timeout=120)
+    assert_boots_with(pair, machines)
+
+    for vm in GUESTS:
+        mark(pair, VMS[vm].home, vm)
+    began = time.monotonic()
+    for node in NODES:
+        assert "does not understand" not in install(pair, node, LAST)
+        wait_until_ready(pair)
+        assert_one_failover_timer(pair, node)
+        pair.run(node, "test -x $(cat $KC_USERMODE_HELPER)")
+    assert_undisturbed(pair, began)
+    assert_files_kept(pair, files)
+
+
+@pytest.mark.parametrize("commit", [LAST])
+def test_either_node_of_a_mixed_pair_can_die_and_return(pair: ContainerPair) -> None:
+    files = {node: stored_files(pair, node) for node in NODES}
+    install(pair, "node1")
+    for victim in NODES:
+        fail_over_and_back(pair, victim)
+    install(pair, "node2")
+    wait_until_ready(pair)
+    assert_files_kept(pair, files)
+
+
+@pytest.mark.rare
+@pytest.mark.parametrize("commit", [LAST])
+def test_downgrade_warns_of_a_setting_that_the_release_does_not_know(pair: ContainerPair) -> None:
+    install(pair, "node1")
+    pair.run("node1", f"sed -i '1i newer_setting = 30' {CONFIG}")
+    output = install(pair, "node1", LAST)
+    assert "does not understand the configuration" in output and "newer_setting" in output
+
+
+@pytest.mark.parametrize("commit", OLDER)
+def test_older_pair_refuses_the_upgrade_while_it_runs_and_keeps_files_and_hardware_when_stopped(
+        pair: ContainerPair) -> None:
+    files = {node: stored_files(pair, node) for node in NODES}
+    machines = {vm: hardware(pair, vm, VMS[vm].home) for vm in GUESTS}
+    helper = pair.read("node1", container_root.ENVIRONMENT["KC_USERMODE_HELPER"])
+    began = time.monotonic()
+    assert_refused(pair, "node1", f"this node has version {release_of(pair, 'node1')},")
+    wait_until_ready(pair)
+    pair.wait(lambda: pair.read("node1", container_root.ENVIRONMENT["KC_USERMODE_HELPER"]) == helper, SOON,
+              "DRBD has its helper again")
+    assert_undisturbed(pair, began)
+
+    upgrade_stopped(pair)
+    assert_boots_with(pair, machines)
+    wait_until_ready(pair)
+    assert_files_kept(pair, files)
+    for vm in GUESTS:
         assert_no_write_lost(pair, vm, other(VMS[vm].home))
 
 
-def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_and_migrates_both_ways_in_a_mixed_pair() -> None:
-    """mail is created while the versions differ, and wiki afterwards. The guests boot no system."""
+@pytest.mark.parametrize("commit", [OLDER[0], OLDER[-1]])
+def test_older_pair_upgrades_by_way_of_the_last_release_on_both_nodes(pair: ContainerPair) -> None:
+    began, version = time.monotonic(), release_of(pair, "node2")
+    install(pair, "node1", LAST)
+    pair.wait(lambda: state_file(pair, "node1", "peer/local/fit"), SOON, "node1 hears its peer")
+    assert_refused(pair, "node1", f"the peer has version {version},")
+    pair.run("node2", "systemctl stop kisscluster.target kc-heartbeat")
+    assert_refused(pair, "node2", f"this node has version {version},")  # its guest still runs
+    pair.run("node2", "systemctl start kisscluster.target")
+    install(pair, "node2", LAST)
+    wait_until_ready(pair)
+    for node in NODES:
+        upgrade(pair, node)
+    wait_until_ready(pair)
+    assert_undisturbed(pair, began)
+
+
+@pytest.mark.parametrize("commit", ["26c90a7", "ab627d72", "ef8c5f74"], ids=["0.1", "0.6", "0.8"])
+def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_that_has_the_last_release(
+        pair: ContainerPair) -> None:
+    """Only node1 is stopped and upgraded. Its guest waits on node2."""
+    def has_alarm() -> bool:
+        return "install 0.10 on node2" in pair.run("node1", "kc-status", check=False).stdout
+
+    migrate(pair, "web1", "node1")
+    pair.wait(lambda: runs(pair, "web1", "node2"), SOON, "web1 has left node1")
+    began = time.monotonic()
+    upgrade_stopped(pair, ["node1"])
+    pair.wait(has_alarm, 2 * SOON, "node1 names the step")
+    pair.wait(lambda: "lan=steady" in state_file(pair, "node1", "links"), SOON, "node1 could take guests")
+    assert pair.run("node1", "kc-check", check=False).returncode == CRITICAL
+    for node in NODES:
+        run_failover_once(pair, node)
+        assert not state_file(pair, node, "decision").startswith("all")
+    assert state_file(pair, "node1", "decision").startswith("hold")
+    pair.run("node2", "kc-migrate --timeout 10 web1 || true", 60)
+    for vm in GUESTS:
+        assert {dot.node for dot in pair.dots(vm).after(began)} == {"node2"}
+
+    install(pair, "node2", LAST)
+    wait_until_ready(pair)
+    assert not has_alarm()
+    migrate(pair, "web1", "node2")
+    for vm in GUESTS:
+        assert marked(pair, VMS[vm].home, vm), f"{vm} has booted"
+        assert_no_write_lost(pair, vm, other(VMS[vm].home))
+
+
+def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_in_the_upgrade_of_the_stopped_pair() -> None:
+    """wiki is created afterwards. The guests boot no system."""
     def create(vm: str, address: str) -> set[str]:
         entry = f"cloud_init: {{address: {address}/24, ssh_keys: []}}"
         text = f"node: node1\ndisks: [4M, 1M]\nimport:\n- {{file: /root/image.raw, format: raw}}\n- {entry}\n"
@@ -211,24 +294,16 @@ def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_and_migrates_both_ways_in
         files = f"cat /etc/kisscluster/vm/shop.conf; head -c 1M {container_root.DISKS}/shop.1 | sha256sum"
         return [pair.run(node, files).stdout for node in NODES]
 
-    def migrate(vm: str, node: str) -> None:
-        pair.wait(lambda: not pair.run(node, f"kc-migrate {vm}", 60, check=False).returncode, SOON, f"{vm} migrates")
-        assert hardware(pair, vm, other(node)) == machines[vm]
-
     with closing(ContainerPair(package.released("1a27b63a"), ["cloud-image-utils"])) as pair:
         renew_without_guests(pair)
         pair.run("node1", "yes | head -c 1M > /root/image.raw")
         pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
-        machines = {"shop": create("shop", "192.0.2.30")}
-        before = stored()
+        machine, before = create("shop", "192.0.2.30"), stored()
+        upgrade_stopped(pair)
+        pair.wait(lambda: not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES),
+                  2 * SOON, "the pair is healthy")
+        assert not re.search(r"shop(\.yml)?:", configure(pair, "node1")) and stored() == before
         for node in NODES:
-            upgrade(pair, node)
-            pair.wait(lambda: not any(pair.run(one, "kc-status -q", check=False).returncode for one in NODES),
-                      2 * SOON, "the pair is healthy")
-            assert not re.search(r"shop(\.yml)?:", configure(pair, "node1")) and stored() == before
-            if node == "node1":
-                machines["mail"] = create("mail", "192.0.2.31")
-            for vm in machines:
-                migrate(vm, "node1")
-                migrate(vm, "node2")
-        assert "serial=disk" not in str(machines) and "serial=disk1" in str(create("wiki", "192.0.2.32"))
+            assert hardware(pair, "shop", node) == machine
+            migrate(pair, "shop", node)
+        assert "serial=disk" not in str(machine) and "serial=disk1" in str(create("wiki", "192.0.2.32"))

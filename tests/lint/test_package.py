@@ -102,3 +102,25 @@ def test_upgrade_shows_the_output_of_a_stop_only_if_it_fails(status: int, shown:
     lines = f'systemctl() {{ echo "$*" >&2; return {status}; }}\n{function}\nstop_units a b'
     done = subprocess.run(["sh", "-ec", lines], capture_output=True, text=True, check=True)
     assert done.stdout + done.stderr == shown
+
+
+@pytest.mark.parametrize(("installed", "peer", "is_running", "reason"), [
+    ("0.9", {}, True, "this node has version 0.9"),
+    ("0.9", {"version": "0.9"}, False, ""),
+    ("0.10", {"version": "0.9", "fit": "yes"}, True, "the peer has version 0.9"),
+    ("0.10", {"fit": "yes"}, True, "the peer has version 0.1"),
+    ("0.10", {"version": "0.10", "fit": "yes"}, True, ""),
+    ("0.10", {}, True, ""),
+    ("0.11", {"version": "1.0"}, True, ""),
+])
+def test_upgrade_of_a_running_node_is_refused_if_it_or_its_heard_peer_is_older_than_the_last_release(
+        tmp_path: Path, installed: str, peer: dict[str, str], is_running: bool, reason: str) -> None:
+    (tmp_path / "peer/local").mkdir(parents=True)
+    for name, value in peer.items():
+        (tmp_path / "peer/local" / name).write_text(f"{value}\n")
+    units = "echo kc-heartbeat.service" if is_running else ":"
+    script = f"systemctl() {{ {units}; }}\n{text('debian/kisscluster.preinst')}"
+    done = subprocess.run(["sh", "-c", script, "preinst", "upgrade", installed], capture_output=True, text=True,
+                          env={**os.environ, "KC_RUN_DIR": str(tmp_path)}, check=False)
+    assert done.returncode == bool(reason)
+    assert f"not upgraded: {reason}," in done.stderr if reason else not done.stderr

@@ -1,4 +1,4 @@
-"""A repair loses no write, and an old instance never writes again; also in a pair that is being upgraded from 0.9."""
+"""A repair loses no write, and an old instance never writes again; also in a pair that is being upgraded."""
 
 import time
 from functools import partial
@@ -11,7 +11,6 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, has_all_writes, other
 
 pytestmark = pytest.mark.hours
-RELEASE = "a9c53c72"  # 0.9
 DETACHED = "! drbdadm dstate {} | grep -qv ^Diskless"
 
 
@@ -133,9 +132,9 @@ def upgrade_during_a_resync(site, node):
     assert all(marked(site.pair, "node1", vm) for vm in VMS)
 
 
-def test_pair_of_0_9_upgrades_during_a_resync_and_either_node_can_die_or_hang_meanwhile(shared):
+def test_pair_of_the_last_release_upgrades_during_a_resync_and_either_node_can_die_or_hang_meanwhile(shared):
     """node1 is the newer one. A frozen node resets itself, also without a disk."""
-    site = Site(shared.replace(lambda: long_resync.boot(package.released(RELEASE))))
+    site = Site(shared.replace(lambda: long_resync.boot(package.released(package.RELEASED[-1]))))
 
     def settle():
         site.wait(lambda: all(virtual.all_up_to_date(site.pair, node) for node in NODES), "all is in sync")
@@ -150,8 +149,7 @@ def test_pair_of_0_9_upgrades_during_a_resync_and_either_node_can_die_or_hang_me
         site.power_on(node)
         settle()
         fail_and_repair(site, node, vm)
-        # A survivor of 0.9 reports no takeover, but its new identifier makes DRBD refuse the newer node
-        old_instance_wakes(site, node, vm, partial(stop, site, "node2", vm) if node == "node1" else lambda: None)
+        old_instance_wakes(site, node, vm, partial(stop, site, other(node), vm))
         site.type(other(node), f"kc-vm-start {vm}")
     settle()
     upgrade_during_a_resync(site, "node2")

@@ -1,8 +1,7 @@
-"""The kernel's DRBD connects and resyncs, whichever node has checksums, and also beside version 0.4."""
+"""The kernel's DRBD connects and resyncs, whichever node has checksums."""
 
 from __future__ import annotations
 
-import base64
 import json
 from collections.abc import Iterator
 from contextlib import closing
@@ -99,22 +98,6 @@ def test_disks_connect_after_a_power_loss_between_the_two_nodes_changes(pair: Pa
     pair.in_sync()
     assert "Different csums-alg" in "".join(pair.both("dmesg"))
     pair.resyncs_with_checksums("node2")
-
-
-@pytest.fixture(scope="module")
-def mixed(pair: Pair) -> Pair:
-    """node2 is downgraded to 0.4."""
-    pair.write("node2", "/run/old", base64.b64encode(package.released("db285af2").read_bytes()).decode())
-    pair.run("node2", "base64 -d /run/old > /run/old.deb && dpkg -i /run/old.deb", SLOW)
-    assert "0.5" in pair.module("node2")["obstacle"]
-    return pair
-
-
-@pytest.mark.parametrize("holder", NODES)
-def test_node_follows_a_peer_with_version_0_4(mixed: Pair, holder: str) -> None:
-    mixed.give(holder)
-    for target in NODES:
-        assert mixed.resyncs_with_checksums(target) == (holder == "node2")
 
 
 def test_remedy_for_an_unreadable_block_resyncs_without_checksums(pair: Pair) -> None:

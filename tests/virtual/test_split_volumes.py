@@ -1,7 +1,6 @@
-"""kc-resolve for guests with several volumes, on a whole pair; and that pair during its upgrade from 0.8."""
+"""kc-resolve for guests with several volumes, on a whole pair; and that pair during its upgrade."""
 
 import base64
-import re
 from functools import partial
 from itertools import product
 
@@ -12,7 +11,8 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, has_all_writes, other
 
 pytestmark = pytest.mark.hours
-RELEASE = "ef8c5f74"  # 0.8
+CROSSING = "ef8c5f74"  # 0.8, whose kc-resolve could leave volumes of both copies
+LAST = package.RELEASED[-1]
 SLOW = 120  # seconds of the nodes
 BLOCK, PLACE = 4096, 100
 IDLE = virtual.SEVERAL - 1
@@ -78,17 +78,16 @@ class Site:
         assert why in self.type(typed, f"kc-resolve {vm} --keep {kept} --yes", 107)
         assert (state(), self.blocks(other(kept), vm)) == before
 
-    def upgrade(self, node):
-        self.pair.write(node, "/root/new", base64.b64encode(package.deb().read_bytes()).decode())
+    def upgrade(self, node, deb):
+        self.pair.write(node, "/root/new", base64.b64encode(deb.read_bytes()).decode())
         self.type(node, "base64 -d /root/new > /root/new.deb && dpkg --force-confold -i /root/new.deb && sync")
-        self.until("! grep -qx 0.8 /run/kisscluster/peer/local/version", [other(node)])
+        version = self.type(node, "dpkg-query -Wf '${Version}' kisscluster").strip()
+        self.until(f"grep -qxF {version} /run/kisscluster/peer/local/version", [other(node)])
         self.until("grep -q starting=no /run/kisscluster/links")
 
 
-@pytest.fixture
-def old(shared):
-    """A pair of 0.8."""
-    return Site(shared.replace(lambda: healthy_pair.boot(package.released(RELEASE))))
+def site_of(shared, commit):
+    return Site(shared.replace(lambda: healthy_pair.boot(package.released(commit))))
 
 
 def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(shared):
@@ -133,55 +132,29 @@ def test_disk_that_hangs_in_a_failover_until_the_peer_returns_needs_a_choice_and
 
 
 @pytest.mark.rare
-def test_guest_stays_on_its_failed_disk_beside_an_old_peer(old):
-    def topics():
-        return [set(re.findall(r"\[(\w+)\]", old.type(node, "kc-status", None))) for node in NODES]
-
-    old.upgrade("node1")
-    old.until("grep -q steady=yes /run/kisscluster/links")
-    before = topics()
-    for vm, facts in VMS.items():
-        old.pair.fail_disk(facts.home, vm, True)
-    old.until("! drbdadm dstate web1 | grep -qv Diskless")
-    for vm, facts in VMS.items():
-        assert "send" not in old.type(facts.home, "kc-failover")
-        assert "its disks are not the same" in old.type(facts.home, f"kc-migrate {vm}", 75)
-        assert virtual.counts(old.pair, vm, facts.home)
-    assert [now - earlier for now, earlier in zip(topics(), before, strict=True)] == [{"disk"}, {"disk"}]
-
-
-def test_choice_beside_an_old_peer_is_right_or_refused(old):
-    old.upgrade("node1")
-    old.split(dict.fromkeys(VMS, "node1"))
-    old.refuses("node1", "web2", "node1", "first install the new package")
-    old.keep("node1", "web1", "node2")
-    old.type("node2", "kc-vm-stop web2")
-    old.keep("node2", "web2", "node2")
-    old.await_health()
-
-
-@pytest.mark.rare
-def test_volumes_that_an_old_release_has_crossed_end_with_the_copy_that_was_chosen(old):
+def test_volumes_that_an_old_release_has_crossed_end_with_the_copy_that_was_chosen(shared):
+    old = site_of(shared, CROSSING)
     chosen = {"web1": "node2", "web2": "node1"}
     old.split({vm: other(kept) for vm, kept in chosen.items()})
     for vm, kept in chosen.items():
         old.type(other(kept), f"kc-vm-stop {vm}")
         old.type(other(kept), f"kc-resolve {vm} --keep {kept} --yes")
         old.until(f"drbdadm dstate {vm}/{IDLE} | grep -q ^Outdated", [kept])
-    old.upgrade("node1")
+    for deb, node in product((package.released(LAST), package.deb()), NODES):
+        old.upgrade(node, deb)
     old.keep("node1", "web1", "node2")
-    old.upgrade("node2")
     for typed in NODES:
         old.refuses(typed, "web2", "node2", "not whole")
     old.keep("node1", "web2", "node1")
     old.await_health()
 
 
-def test_upgrade_restarts_no_guest_and_either_node_can_reboot_half_way(old):
+def test_upgrade_restarts_no_guest_and_either_node_can_reboot_half_way(shared):
+    old = site_of(shared, LAST)
     pair = old.pair
     for vm, facts in VMS.items():
         mark(pair, facts.home, vm)
-    old.upgrade("node1")
+    old.upgrade("node1", package.deb())
     for node in NODES:
         old.await_health()
         boots = pair.boots(node)
@@ -189,6 +162,6 @@ def test_upgrade_restarts_no_guest_and_either_node_can_reboot_half_way(old):
         old.wait(lambda node=node, boots=boots: pair.boots(node) > boots, f"{node} boots")
         pair.booted(node)
     old.await_health()
-    old.upgrade("node2")
+    old.upgrade("node2", package.deb())
     old.await_health()
     assert all(marked(pair, pair.dots(vm).last().node, vm) for vm in VMS) and has_all_writes(pair)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
@@ -19,19 +18,13 @@ from tests.lab.pair import NODES, VMS, other
 from tests.lab.virtual import VirtualPair
 
 VM, SPARE = "web1", "web2"  # the variables take the volume of the spare guest
-OLD, NEW = NODES
-UNCACHED = "ab627d72"  # release 0.6
+HOME, PEER = NODES
 SOCKET = f"{RUN}vm/{VM}/qtest"
 FIRST, SIZE = 4096, 600  # bytes: the place of the first variable, and the size of each
 SLOWER, DEADTIME = 6, 9
 FEW = 10  # writes; Linux may write a page at any time
 MARK = 0x8000  # an address in the guest's memory, which a boot clears
 WRITEBACK = "vm.dirty_writeback_centisecs"
-
-
-class MixedPair(VirtualPair):
-    def _root(self, node: str, deb: Path | None) -> Path:
-        return super()._root(node, package.released(UNCACHED) if node == OLD else deb)
 
 
 def configure(nodes: VirtualPair) -> None:
@@ -124,7 +117,7 @@ class Guest:
 
 @pytest.fixture
 def guest() -> Iterator[Guest]:
-    with closing(MixedPair(deb=package.deb(), slower=SLOWER)) as nodes:
+    with closing(VirtualPair(deb=package.deb(), slower=SLOWER)) as nodes:
         try:
             configure(nodes)
             yield Guest(nodes)
@@ -133,23 +126,24 @@ def guest() -> Iterator[Guest]:
 
 
 @pytest.mark.hours
-def test_uefi_variables_survive_migration_restart_and_failover_beside_release_0_6(guest: Guest) -> None:
+def test_uefi_variables_survive_migration_restart_and_failover(guest: Guest) -> None:
     nodes = guest.nodes
-    usual = nodes.run(NEW, f"sysctl -n {WRITEBACK} && sysctl -q {WRITEBACK}=0").stdout  # it could hide a missing flush
+    usual = nodes.run(PEER, f"sysctl -n {WRITEBACK}").stdout
+    nodes.both(f"sysctl -q {WRITEBACK}=0")  # it could hide a missing flush
     guest.ask(f"writeb {MARK} 1\n")
-    assert guest.add_variable("first migration") >= SIZE
+    assert guest.add_variable("first migration") < FEW
     guest.migrate()
 
     assert guest.add_variable("migration back") < FEW
     guest.migrate()
     assert flash.parse(guest.ask(f"read {MARK} 1\n")) == b"\1", "it has booted"
 
-    guest.add_variable("restart on the new node")
+    guest.add_variable("restart on the peer")
     guest.restart_on_peer()
 
-    nodes.run(NEW, f"sysctl {WRITEBACK}={usual}")
+    nodes.run(PEER, f"sysctl {WRITEBACK}={usual}")
     guest.add_variable("failover")
-    took = pair.wait(lambda: guest.copy(OLD) == guest.variables, 60 * nodes.slower, "the writeback", 1, lambda: 1)
+    took = pair.wait(lambda: guest.copy(HOME) == guest.variables, 60 * nodes.slower, "the writeback", 1, lambda: 1)
     print(f"the peer had the variable after {took / nodes.slower:.0f} s on the nodes' clocks", flush=True)
-    nodes.power_off(NEW)
+    nodes.power_off(PEER)
     guest.check_on_peer()

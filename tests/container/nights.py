@@ -35,7 +35,7 @@ def install_shifted_clock(pair: ContainerPair) -> None:
         for name in SHIFTED_COMMANDS:
             pair.write(node, f"/usr/local/bin/{name}", SHIFT_CLOCK, 0o755)
         pair.run(node, f"touch {RECEIVED}; systemctl restart kc-heartbeat.service")
-        pair.run(node, "systemctl stop kc-night.timer kc-notify.timer")  # the restart has started them
+        pair.run(node, "systemctl stop kc-night.timer kc-notify.timer")
 
 
 class Calendar:

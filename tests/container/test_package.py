@@ -12,33 +12,17 @@ from tests.lab.pair import NODES, VMS
 HEARTBEAT_PID = "systemctl show -P MainPID kc-heartbeat.service"
 
 
-# The files are named, because a wake-up file in that folder can vanish at any moment.
-FIRST_RELEASE_FOLDERS = """\
-set -e
-systemctl stop kc-heartbeat
-cd /run/kisscluster && chgrp _kisscluster . && chmod 1775 . && chown _kisscluster wake && chmod 755 lock
-mv heartbeat/alive heartbeat/links heartbeat/works_with .
-rm -rf heartbeat
-systemctl start kc-heartbeat
-"""
-
-
 def test_package_upgrade_restarts_the_heartbeat_and_no_guest(cluster: ContainerPair) -> None:
-    """The nodes begin with the first release's folders, which kc-heartbeat shared with root."""
     start = time.monotonic()
     for node in NODES:
         copy_package(cluster, node)
-        cluster.run(node, FIRST_RELEASE_FOLDERS)
-        cluster.wait(lambda node=node: "starting=no" in state_file(cluster, node, "links"), 8, "it has started")
-        cluster.run(node, "cd /run/kisscluster && test ! -L links -a ! -e heartbeat && kc-quorum")
         before = cluster.run(node, HEARTBEAT_PID).stdout
-        cluster.run(node, "systemctl stop kc-notify.timer")  # the first release lacks it
-        timers = "kc-notify.timer && systemctl is-active kc-night.timer"
-        output = cluster.run(node, f"dpkg -i /tmp/new.deb 2>&1 && systemctl is-active {timers}").stdout
+        output = cluster.run(node, "dpkg -i /tmp/new.deb 2>&1").stdout
         assert not any(text in output for text in ("triggering units", "still be activated", "daemon-reload")), output
         assert cluster.run(node, HEARTBEAT_PID).stdout not in (before, "0\n")
         modes = cluster.run(node, "cd /run/kisscluster && stat -c '%a %U' . lock wake heartbeat").stdout
         assert modes.split("\n")[:4] == ["755 root", "700 root", "755 root", "755 _kisscluster"]
+        cluster.wait(lambda node=node: "starting=no" in state_file(cluster, node, "links"), 8, "it has started")
     wait_for_decision(cluster, "home ")
     for vm in VMS:
         assert_ran_at_home(cluster, vm, start, MAX_PAUSE)

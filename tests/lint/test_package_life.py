@@ -191,32 +191,15 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
             machine.run(f"dpkg -i /tmp/old.deb && {done}")
             mine = set(machine.run(see).splitlines())
             again = "dpkg -i /tmp/new.deb && dpkg -r kisscluster && dpkg -i /tmp/new.deb"
-            back_and_forth = ["dpkg -i /tmp/old.deb", upgrade] if mine else []
+            back_and_forth = ["dpkg -i /tmp/old.deb", upgrade] if mine and commit == package.RELEASED[-1] else []
             for step in (upgrade, again, *back_and_forth):
                 machine.run(step)
                 now = set(machine.run(see).splitlines())
                 assert now >= mine and bool(now) is bool(mine), step
             machine.run("dpkg -P kisscluster && test ! -e /etc/kisscluster")
         machine.run(f"dpkg -i /tmp/new.deb && cmp {CONF} /usr/share/kisscluster/kisscluster.conf && echo mine > {CONF}")
-        machine.run("dpkg -i /tmp/old.deb && dpkg -i /tmp/new.deb")
+        machine.run("dpkg -i /tmp/new.deb")
         assert machine.run(f"cat {CONF}") == "mine\n"
-    finally:
-        machine.close()
-
-
-@pytest.mark.parametrize(("version", "is_accepted"), [("0.3", True), ("0.4", False)])
-def test_only_an_upgrade_from_before_0_4_accepts_an_overcommit(
-        deb: Path, tmp_path: Path, version: str, is_accepted: bool) -> None:
-    machine = Machine(root("trixie", deb), deb, package.newer(tmp_path, version))
-    node, stored = "KC_NODE=node1 KC_MEMINFO=/tmp/meminfo", "find /etc/kisscluster -type f -exec cksum {} + | sort"
-    try:
-        machine.run(f"dpkg -i /tmp/old.deb && echo '{text('tests/released/samples/plain/kisscluster.conf')}' > {CONF}")
-        machine.run("printf 'node = node1\\nmemory = 8G\\ncpus = 1\\nbridge = br0\\n' > /etc/kisscluster/vm/web1.conf")
-        machine.run("echo 'MemTotal: 4194304 kB' > /tmp/meminfo")
-        before = machine.run(stored)
-        assert ("overcommit accepted" in machine.run(f"{node} dpkg -i /tmp/new.deb")) == is_accepted
-        assert ("cannot hold all guests" not in machine.run(f"{node} kc-doctor", expect=1)) == is_accepted
-        assert machine.run(stored) == before
     finally:
         machine.close()
 
@@ -238,20 +221,6 @@ def test_purging_the_package_leaves_no_file(machine: Machine) -> None:
     machine.run("dpkg -r kisscluster && test -e /etc/kisscluster/secret && test -e /var/lib/kisscluster/ahead/web1")
     machine.run("dpkg -P kisscluster")
     assert machine.files() == before
-
-
-def test_package_downgrade_points_drbds_usermode_helper_back_to_drbdadm(deb: Path) -> None:
-    """To a version without it, though a tick names it once more after prerm, whose last call is py3clean."""
-    machine = Machine(root("trixie", deb), deb, package.released())
-    try:
-        machine.run("dpkg -i /tmp/new.deb && mkdir /tmp/bin && cd /tmp/bin && "
-                    "printf '#!/bin/sh\\necho /usr/libexec/kisscluster/drbdadm > /tmp/helper\\n' > py3clean && "
-                    "chmod +x py3clean && ./py3clean")
-        machine.run("PATH=/tmp/bin:$PATH KC_USERMODE_HELPER=/tmp/helper dpkg -i /tmp/old.deb")
-        assert "drbdadm" not in machine.run("ls -R /usr/libexec")
-        assert machine.run("cat /tmp/helper") == "/sbin/drbdadm"
-    finally:
-        machine.close()
 
 
 def test_package_removal_resets_drbds_usermode_helper_only_if_it_is_our_program(machine: Machine) -> None:

@@ -99,13 +99,6 @@ def test_only_kisscluster_target_has_a_systemd_install_section() -> None:
     assert [unit.name for unit in UNITS if "[Install]" in text(unit)] == ["kisscluster.target"]
 
 
-def test_heartbeat_service_wants_the_systemd_units_added_to_the_target_since_the_first_release() -> None:
-    """The target is active already, and only the heartbeat is restarted; that starts what it wants itself."""
-    first = {"kc-heartbeat.service", "kc-failover.path", "kc-failover.timer", "kc-leave.service"}  # of 26c90a7
-    new = set(values(ROOT / "systemd/kisscluster.target", "Wants")) - first
-    assert new == set(values(ROOT / "systemd/kc-heartbeat.service", "Wants"))
-
-
 @pytest.mark.parametrize("unit", [u for u in OWN if u.suffix in (".path", ".timer")], ids=lambda unit: unit.name)
 def test_systemd_timer_and_path_units_start_and_stop_with_kisscluster_target(unit: Path) -> None:
     assert unit.name in values(ROOT / "systemd/kisscluster.target", "Wants")

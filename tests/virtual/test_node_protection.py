@@ -80,9 +80,9 @@ def test_lvm_filter_keeps_out_drbd_although_the_owners_filter_accepts_everything
     assert run(node, "LVM_SYSTEM_DIR=/root/lvm pvs --noheadings -o pv_name").split() == ["/dev/vdb", "/dev/vdc"]
 
 
-def test_machine_may_sleep_with_the_package_but_not_once_the_heartbeat_was_started(machine: VirtualPair) -> None:
+def test_machine_may_sleep_with_the_package_but_not_once_the_target_was_started(machine: VirtualPair) -> None:
     ask = "busctl call org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager CanSuspend"
     assert '"yes"' in run(machine, f"systemctl unmask systemd-logind && systemctl start systemd-logind && {ask}")
-    run(machine, "systemctl start kc-heartbeat; systemctl stop kc-heartbeat")
+    run(machine, "systemctl start kisscluster.target; systemctl stop kisscluster.target")
     machine.wait(lambda: '"yes"' not in run(machine, ask), 30, "logind refuses to suspend")
     assert '"yes"' in run(machine, f"dpkg --remove kisscluster >&2 && {ask}")

@@ -168,13 +168,6 @@ def test_man_page_gives_the_real_default_of_the_timeout(command: str) -> None:
         assert re.search(rf"Default: {parser(command).get_default('timeout'):g}\b", entry)
 
 
-@each_command
-def test_state_files_in_a_man_page_are_in_the_page_on_state_files(command: str) -> None:
-    names = re.findall(r"/(?:run|var/lib)/kisscluster/(\S+)", section(man(command), "FILES"))
-    folders = {re.sub(r"^peer/(?=local)|(?<=past/).*|VM.*", "", name) for name in names}
-    assert not [name for name in folders if name not in text("man/kisscluster-state.5")]
-
-
 def test_man_page_of_kc_failover_lists_exactly_the_verbs_that_it_prints() -> None:
     heads = re.findall(r"^\.It Cm (.*)", section(man("kc-failover"), "DESCRIPTION"), re.M)
     printed = {verb.value for verb in Verb} - {"leave"}  # that one becomes send, retry, late or stop

@@ -1,4 +1,4 @@
-"""The catalogue of state files agrees with the code, the units and kisscluster-state(5)."""
+"""The catalogue of state files agrees with the code, the units, the manual and the last release."""
 
 import ast
 import re
@@ -10,7 +10,9 @@ from kisscluster.base.state_names import Flags, Lock, Past, Run, Var
 from kisscluster.base.state_types import Folder, Name, RunFolder, VarPrefix
 from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
 from tests.lab.host import tool
-from tests.lint.project import MODULES, ROOT, lint, text
+from tests.lint.project import MODULES, PAGES, ROOT, lint, section, text
+from tests.released.offer import state
+from tests.released.record import INTERFACE, read
 
 NAMES = {f"{group.__name__}.{key}": name for group in (Run, Lock, Var, Flags)
          for key, name in vars(group).items() if isinstance(name, Name)}
@@ -18,6 +20,9 @@ CODE = [path for path in MODULES if path.stem not in ("state_names", "state_type
 NAME = r"\b(?:Run|Lock|Var|Flags)\.[A-Z_]+"
 # Each file in these folders has its own entry
 SHARED = {"Run.LOCAL", "Run.PEER", "Run.DEADLINES", "Lock.FOLDER", "Var.WORDS", "Var.TOP"}
+RUN, VAR = "/run/kisscluster", "/var/lib/kisscluster"
+PARENTS = {f"{VAR}/power", f"{VAR}/overcommit"}  # only their files have entries
+WITHDRAWN = {f"{RUN}/local/told/TOPIC.NAME"}  # it was always empty
 WRITING = {"write", "_write", "write_or_remove", "write_folder", "touch", "flag", "note"}
 OTHER_WRITERS = {"DRBD", "QEMU", "systemd"}
 MISTAKES = [
@@ -49,54 +54,69 @@ def calls(path: Path, methods: set[str]) -> Iterator[str]:
 
 
 def covers(key: str, path: str) -> bool:
-    """Is `path`, relative to either directory, this entry or one of its files?"""
+    """Is the absolute `path` this entry or one of its files?"""
     name = NAMES[key]
+    tops = {"Flags": f"({RUN}/(peer/)?local|{VAR}/words)", "Var": VAR}
     pattern = re.escape(name).replace(r"\{\}", r"(VM|%i|\$\w+)")
-    if key.startswith("Flags."):
-        pattern = f"(local|words)/{pattern}"
     if isinstance(name, Folder):
         pattern += r"(/\.*)?" if key in SHARED else "(/.*)?"
-    return bool(re.fullmatch(f"(peer/)?{pattern}{'VM' if isinstance(name, VarPrefix) else ''}", path))
+    if isinstance(name, VarPrefix):
+        pattern += "VM"
+    return bool(re.fullmatch(f"{tops.get(key.partition('.')[0], f'{RUN}(/peer)?')}/{pattern}", path))
 
 
 def unknown(paths: set[str]) -> set[str]:
-    return {path for path in paths if not any(covers(key, path) for key in NAMES)}
+    return {path for path in paths - PARENTS if not any(covers(key, path) for key in NAMES)}
 
 
-def documented() -> set[str]:
-    """The heads of the page's items, and the lists in brackets of the files that may change."""
-    page = text("man/kisscluster-state.5")
-    lists = re.findall(r"(?m)^\.It Pa (.*)", page)
-    lists += re.findall(r"\((.*?)\)", page.partition("may change in any release")[2].partition("\n.S")[0])
-    paths = {path.strip().removeprefix("/var/lib/kisscluster/") for line in lists for path in line.split(",")}
-    return {path for path in paths if " " not in path}
+def listed(part: dict[str, list[str]]) -> set[str]:
+    """The files of kisscluster-state(5), from a record's part `state`."""
+    return {str(Path(top, name)) for top in (RUN, VAR) for name in part.get(top, [])}
 
 
-def test_the_man_page_names_every_state_file() -> None:
-    """Or the folder that holds it."""
-    paths = documented()
-    paths |= {name.format("VM") for name in NAMES.values() if f"{Path(name.format('VM')).parent}/" in paths}
-    assert not [NAMES[key] for key in NAMES.keys() - SHARED if not any(covers(key, path) for path in paths)]
+def commented() -> set[str]:
+    """The catalogue's entries that end with a comment."""
+    groups = re.findall(r"(?ms)^class (\w+):(.*?)(?=^\S)", text("lib/kisscluster/base/state_names.py"))
+    return {f"{group}.{key}" for group, body in groups for key in re.findall(r"(?m)^    (\w+) = .*\)  # \S", body)}
 
 
-def test_each_kind_of_record_is_used_and_is_named_in_the_man_page() -> None:
-    kinds = {f"Past.{key}": kind for key, kind in vars(Past).items() if isinstance(kind, Name)}
-    assert {key for path in CODE for key in re.findall(r"\bPast\.[A-Z_]+", text(path))} == kinds.keys()
-    words = set(re.findall(r"[\w.]*\w", text("man/kisscluster-state.5")))
-    assert not [kind for kind in kinds.values() if words.isdisjoint((kind, f"KIND.{kind.partition('.')[2]}"))]
+def test_a_comment_describes_each_state_file_that_the_man_page_does_not_list() -> None:
+    paths = listed(state())
+    assert not [key for key in NAMES.keys() - commented() if not any(covers(key, path) for path in paths)]
 
 
-def test_the_man_page_names_no_other_file() -> None:
-    assert not unknown(documented())
+def test_each_kind_of_record_is_used_and_is_described() -> None:
+    kinds = {f"Past.{key}" for key, kind in vars(Past).items() if isinstance(kind, Name)}
+    assert {key for path in CODE for key in re.findall(r"\bPast\.[A-Z_]+", text(path))} == kinds
+    assert kinds <= commented()
+
+
+def test_the_man_page_lists_only_files_of_the_catalogue() -> None:
+    assert not unknown(listed(state()))
+
+
+def test_the_catalogue_has_every_state_file_that_the_last_release_listed() -> None:
+    [record] = read(INTERFACE).values()
+    assert unknown(listed(record["parts"]["state"])) == WITHDRAWN
 
 
 def test_units_handlers_and_roles_use_only_state_files_of_the_catalogue() -> None:
     places = ("systemd/*", "drbd/*", "debian/*.tmpfiles", "ansible/roles/*/*/*", "lib/*/cluster/decide/drbd_config.py")
     files = [file for place in places for file in ROOT.glob(place) if file.is_file()]
-    path = r"/(?:run|var/lib)/kisscluster/((?:[\w./%$-]|:\$)+)"
+    path = rf"(?:{RUN}|{VAR})/(?:[\w./%$-]|:\$)+"
     paths = {found.rstrip(".") for file in files for found in re.findall(path, text(file))}
-    assert "wake/failover" in paths
-    assert not unknown(paths - {"power"})  # the folder of power/hold
+    assert f"{RUN}/wake/failover" in paths
+    assert not unknown(paths)
+
+
+def test_a_state_file_of_a_commands_man_page_is_for_scripts_or_is_called_internal() -> None:
+    """Otherwise that page would promise it."""
+    public = {key for key in NAMES for path in listed(state()) if covers(key, path)} | SHARED
+    items = [item for page in PAGES for item in section(page, "FILES").split(".It ")]
+    named = [(path, item) for item in items for path in re.findall(rf"(?:{RUN}|{VAR})/\S+", item)]
+    assert named and not unknown({path for path, _ in named})
+    assert not [path for path, item in named
+                if "internal" not in item.lower() and not any(covers(key, path) for key in public)]
 
 
 def test_the_code_uses_every_name() -> None:

@@ -64,7 +64,7 @@ kisscluster:
     # kisscluster_reserve: 256            # MiB of memory reserved for the node itself
     # kisscluster_accept_overcommit: false  # true: no warning if one node could not hold all guests
     # kisscluster_pause: 0                # seconds between the starts of guests with different values of order
-    # kisscluster_hardware: 9             # virtual hardware version of guests that set none
+    # kisscluster_hardware: 11            # virtual hardware version of guests that set none
     # kisscluster_hang_timeout: 120       # seconds until a node whose disk hangs resets itself; 0: never
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
     # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.

@@ -145,7 +145,7 @@ def test_installation_writes_battery_delay_and_keeps_an_existing_value(tmp_path:
 
 
 def test_installation_writes_hang_timeout_and_keeps_an_existing_value(tmp_path: Path) -> None:
-    """The default gets no line, because an older version would refuse it."""
+    """The default gets no line, so that an existing file stays as it is."""
     assert written(tmp_path).hang_timeout == 120
     assert "hang_timeout" not in (tmp_path / "kisscluster.conf").read_text()
     assert written(tmp_path, kisscluster_hang_timeout=0).hang_timeout == 0
@@ -155,7 +155,7 @@ def test_installation_writes_hang_timeout_and_keeps_an_existing_value(tmp_path: 
 
 
 def test_installation_writes_keeps_or_removes_the_setting_accept_overcommit(tmp_path: Path) -> None:
-    """The default gets no line, because an older version would refuse it."""
+    """The default gets no line, so that an existing file stays as it is."""
     before = FILE.format(lines="accept_overcommit = yes", fence="")
     assert written(tmp_path, kisscluster_accept_overcommit=True).accept_overcommit == "yes"
     assert written(tmp_path, before=before).accept_overcommit == "yes"
@@ -166,7 +166,7 @@ def test_installation_writes_keeps_or_removes_the_setting_accept_overcommit(tmp_
 
 
 def test_installation_writes_keeps_or_removes_the_power_on_command(tmp_path: Path) -> None:
-    """Without a command there is no line, because an older version would refuse it."""
+    """Without a command there is no line, so that an existing file stays as it is."""
     command = """ipmi -P 'secret#1' "on", now"""
     assert written(tmp_path, kisscluster_power_on=command).peer.power_on == command
     before = FILE.format(lines="", fence="power_on = ipmi -P secret#1 on  # the board")

@@ -22,7 +22,6 @@ from kisscluster.cluster.decide.facts import BOOT_TIME
 from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.for_tools.problems import HALF_FENCED, void_snapshot
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
-from kisscluster.cluster.observe import software_raid
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
 from tests.lab.host import tool
@@ -45,18 +44,17 @@ def upgrade_task(file: str, name: str) -> Any:
 
 def refuses(name: str, **result: Any) -> bool:
     task = upgrade_task("check", name)
-    given = {"upgrade_obstacles": obstacles(result.get("stdout_lines", [])), **task.get("vars", {})}
+    given = {"upgrade_obstacles": obstacles(result.get("stdout_lines", []))}
     return task["failed_when"] and bool(JINJA.compile_expression(task["when"])(item=result, **given))
 
 
 def obstacles(lines: list[str]) -> Any:
-    given = {name: derived(name, {}, upgrade_report=lines) for name in ("upgrade_harmless", "upgrade_problems")}
-    return derived("upgrade_obstacles", {}, upgrade_report=lines, **given)
+    return derived("upgrade_obstacles", {}, upgrade_report=lines)
 
 
-def report(found: list[Problem], is_old: bool) -> list[str]:
-    """The lines of `kc-status; kc-status --json`. `is_old`: on a node up to 0.5."""
-    items = [item.shown() if is_old else {**item.shown(), "stops_upgrade": item.stops_upgrade} for item in found]
+def report(found: list[Problem]) -> list[str]:
+    """The lines of `kc-status; kc-status --json`."""
+    items = [{**item.shown(), "stops_upgrade": item.stops_upgrade} for item in found]
     with redirect_stdout(io.StringIO()) as screen:
         show_problems(list(found))
     return ["the table", *screen.getvalue().splitlines(), json.dumps({"problems": items})]
@@ -74,39 +72,43 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     return JINJA.from_string(templates[name]).render(defaults | templates | given, upgrade_start=start)
 
 
-@pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize(("found", "status", "begins"), [
     ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
-    ([peer_problems.version("0.2", "0.1")], 1, True),
-    ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
+    ([peer_problems.version("0.11", "0.10")], 1, True),
+    ([peer_problems.version("0.11", "0.10"), HALF_FENCED], 1, False),
     ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
      0, True),
     (void_snapshot("web1", VOID, "2026-12-26 10:00", ""), 0, True),
+    ([problem("raid:degraded", "node2", arrays="md0", what="md0")], 1, False),
     ([problem("reset:again", node="node1", time="noon")], 0, False),
     ([problem("room:tight", node="node1", need=2, has=1)], 1, True),
     ([problem("room:too_small", node="node1", need=2, has=1, guests="web1")], 0, False),  # web1 could not move
 ])
 def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
-        found: list[Problem], status: int, begins: bool, is_old: bool) -> None:
+        found: list[Problem], status: int, begins: bool) -> None:
     """An upgrade that stopped half-way continues the next day."""
-    lines = report(found, is_old)
+    lines = report(found)
     assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
 
 
-@pytest.mark.parametrize("is_old", [False, True])
+@pytest.mark.parametrize("status", [0, 1])
+def test_upgrade_does_not_begin_if_kc_status_prints_no_json(status: int) -> None:
+    assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=["the table"])
+
+
 @pytest.mark.parametrize(("found", "status", "continues"), [
     ([], 0, True), ([], 1, False), ([], 2, False),
     ([problem("unlike:ups", node="node2"), problem("power:worn", node="node1"), problem("keys:old", "win")], 1, True),
     ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
     ([problem("bond:degraded", "node1", cards="eno4")], 1, True),
     ([problem("power:battery", node="node1")], 1, False),
-    ([problem("sectors:differ", guests="web1", mine=512, theirs=4096)], 1, True),
+    ([problem("sectors:differ", guests="web1", mine=512, theirs=4096)], 1, False),
     ([Problem("bond", "node2", "from a state file")], 1, True),
 ])
 def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_resync_or_on_battery(
-    found: list[Problem], status: int, continues: bool, is_old: bool
+    found: list[Problem], status: int, continues: bool
 ) -> None:
-    lines = report(found, is_old)
+    lines = report(found)
     result = {"rc": status, "stdout": "\n".join(lines)}
     assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_obstacles=obstacles(lines)) is continues
 
@@ -114,13 +116,14 @@ def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_re
 @pytest.mark.parametrize("stops", [False, True])
 def test_row_of_a_new_warning_decides_whether_it_stops_an_upgrade(stops: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(ALARMS, "fan:stopped", Row(WARNING, "a fan has stopped", stops_upgrade=stops))
-    assert obstacles(report([problem("fan:stopped")], is_old=False)) == (["fan"] if stops else [])
+    assert obstacles(report([problem("fan:stopped")])) == (["fan"] if stops else [])
 
 
 @pytest.mark.long
 def test_upgrade_refuses_a_guest_with_a_snapshot_and_prints_no_overlong_line(tmp_path: Path) -> None:
     """Ansible runs the role's checks on this machine, with a kc-status that reports a healthy pair."""
-    status = json.dumps({"vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})
+    status = json.dumps({"problems": [],
+                         "vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})
     for name, script in {"kc-status": f"test -z $1 || echo '{status}'", "cat": "", "ls": ""}.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
@@ -146,7 +149,7 @@ def test_upgrade_keeps_the_installed_package_version_if_no_newer_one_was_chosen(
 
 
 def test_unknown_warning_of_an_upgraded_peer_is_left_to_that_peer() -> None:
-    assert not obstacles(report([Problem("newer", "node2", "unknown")], False))
+    assert not obstacles(report([Problem("newer", "node2", "unknown")]))
 
 
 def test_upgrade_considers_only_guest_snapshots_that_can_still_be_rolled_back() -> None:
@@ -155,27 +158,19 @@ def test_upgrade_considers_only_guest_snapshots_that_can_still_be_rolled_back() 
         {"name": "stopped", "runs_on": "-", "snapshot": snapshots.summary(KEPT)},
         {"name": "void", "runs_on": "node2", "snapshot": snapshots.summary(VOID)},
         {"name": "none", "runs_on": "node1", "snapshot": snapshots.summary(None)},
-        {"name": "of-release-0.1", "runs_on": "node1"},
     ]
     assert derived("upgrade_snapshots", {"vms": rows}) == ["running", "stopped"]
 
 
 @pytest.mark.parametrize(("record", "given", "drills"), [
-    (None, {}, False), (Record(), {}, False), (Record(1798000000, 4.1), {}, True),
-    (None, {"upgrade_drill": True}, True), (Record(), {"upgrade_drill": "true"}, True),
+    (Record(), {}, False), (Record(1798000000, 4.1), {}, True),
+    (Record(), {"upgrade_drill": True}, True), (Record(), {"upgrade_drill": "true"}, True),
     (Record(1798000000, 4.1), {"upgrade_drill": False}, False),
     (Record(1798000000, 4.1), {"upgrade_drill": "false"}, False),
 ])
 def test_upgrade_runs_a_drill_if_one_has_passed_before_or_on_request(
-        record: Record | None, given: dict[str, object], drills: bool) -> None:
-    """None: a release without kc-drill."""
-    assert derived("upgrade_drills", {} if record is None else {"drill": record._asdict()}, **given) is drills
-
-
-@pytest.mark.parametrize("sample", sorted((ROOT / "tests/samples/mdstat").iterdir()), ids=lambda path: path.name)
-def test_upgrade_and_kc_status_agree_on_which_raid_arrays_are_degraded(sample: Path) -> None:
-    text = sample.read_text()
-    assert refuses("Refuse if an array is degraded", stdout=text.rstrip("\n")) == any(software_raid.parse(text))
+        record: Record, given: dict[str, object], drills: bool) -> None:
+    assert derived("upgrade_drills", {"drill": record._asdict()}, **given) is drills
 
 
 @pytest.mark.parametrize(("version", "good"), [("8.4.11", True), ("9.3.3", False), ("", False), (None, True)])

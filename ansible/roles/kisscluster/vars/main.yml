@@ -29,7 +29,7 @@ kisscluster_fence_seconds: >-
 kisscluster_machine: >-
   {{ kisscluster_hardware if kisscluster_hardware | string | length
      else kisscluster_current.hardware | default('' if 'cluster' in kisscluster_current else kisscluster_newest) }}
-kisscluster_newest: "9"  # of the versions that every supported Debian runs, also with a package of 0.7
+kisscluster_newest: "11"  # of the versions that every supported Debian runs
 
 # The names are the same on Debian 12 and 13. kc-configure needs ansible-core and git on the nodes.
 kisscluster_packages:

@@ -61,30 +61,6 @@
   loop_control:
     label: "{{ item.item }}"
 
-# Releases before 0.4 do not report an array. The upgraded node would, and the upgrade would stop half-way.
-- name: Read the state of the software RAID on both nodes
-  ansible.builtin.command: cat /proc/mdstat
-  delegate_to: "{{ item }}"
-  loop: "{{ upgrade_nodes }}"
-  register: upgrade_raid
-  changed_when: false
-  failed_when: false
-  check_mode: false
-
-- name: Refuse if an array is degraded
-  ansible.builtin.debug:
-    msg: >-
-      {{ ['A software RAID on ' ~ item.item ~ ' is degraded or inactive. Repair it, wait for its rebuild, and run this playbook again.']
-         + item.stdout_lines }}
-  failed_when: true
-  when: item.stdout is search(upgrade_bad_array)
-  vars:
-    # as in cluster/observe/software_raid.py
-    upgrade_bad_array: ' : broken| : inactive.*\n(?!.*external:(imsm|ddf))|\[U*_[U_]*\]'
-  loop: "{{ upgrade_raid.results }}"
-  loop_control:
-    label: "{{ item.item }}"
-
 - name: Choose the version of the package kisscluster
   ansible.builtin.include_tasks: version.yml
   when: upgrade_choice is not defined

@@ -1,7 +1,7 @@
 ---
-# The reset would cut this connection, so the peer reports the outcome. 127: the installed release has no kc-drill.
+# The reset would cut this connection, so the peer reports the outcome.
 - name: Begin the drill
-  ansible.builtin.shell: command -v kc-drill > /dev/null || exit 127; kc-drill --yes --no-wait --timeout {{ upgrade_boot_seconds }}
+  ansible.builtin.command: kc-drill --yes --no-wait --timeout {{ upgrade_boot_seconds }}
   register: upgrade_drill_begun
   changed_when: upgrade_drill_begun.rc == 0
   failed_when: false

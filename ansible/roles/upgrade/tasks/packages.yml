@@ -7,7 +7,6 @@
   environment:
     DEBIAN_FRONTEND: noninteractive
     DEBIAN_PRIORITY: critical
-  register: upgrade_by_apt
   changed_when: true
   when: upgrade_packages | length > 0
 
@@ -15,13 +14,7 @@
   ansible.builtin.apt:
     deb: /var/cache/kisscluster.deb
     install_recommends: false
-  register: upgrade_by_dpkg
   when: upgrade_has_deb | bool
-
-- name: Report an overcommit that the package has accepted
-  ansible.builtin.debug:
-    msg: "{{ upgrade_accepted }}"
-  when: upgrade_accepted | length > 0
 
 # A pair runs without it, and kc-configure names it if a new guest needs it.
 - name: Install the tool that builds disks for cloud-init

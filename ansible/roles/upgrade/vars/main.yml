@@ -5,22 +5,10 @@ upgrade_peer: "{{ upgrade_nodes | difference([inventory_hostname]) | first | def
 upgrade_pause: 5  # seconds between retries
 upgrade_returning: "{{ upgrade_return_seconds | int // upgrade_pause }}"
 
-# Only for nodes up to 0.5, whose kc-status lacks the key stops_upgrade: the lines that do not stop an upgrade
-upgrade_harmless_lines:
-  - run different versions of KISScluster
-  - has no line fence_timeout
-  - that is no sign of life any more
-  - its snapshot of .* is void
-  - a failover starts them all
-  - ' \[(bond|clock|keys|unlike|usb)\]$'
-  - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
-upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
-# upgrade_report holds the lines of `kc-status; kc-status --json` on one node. An obstacle is a topic, or an older node's line.
-upgrade_problems: "{{ (upgrade_report | select('match', '[{]') | first | default('{}') | from_json).get('problems', []) }}"
+# upgrade_report holds the lines of `kc-status; kc-status --json` on one node
 upgrade_obstacles: >-
-  {{ upgrade_problems | selectattr('stops_upgrade') | map(attribute='topic') | list
-     if upgrade_problems | selectattr('stops_upgrade', 'defined') | list
-     else upgrade_report | select('match', '!') | reject('search', upgrade_harmless) | list }}
+  {{ (upgrade_report | select('match', '[{]') | first | from_json).problems | selectattr('stops_upgrade') | map(attribute='topic') | list
+     if upgrade_report | select('match', '[{]') | list else ['kc-status has printed no JSON'] }}
 
 upgrade_repository: "{{ kisscluster_repository | default('') }}"
 upgrade_repository_key: "{{ kisscluster_repository_key | default('') }}"
@@ -37,28 +25,20 @@ upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is cha
 upgrade_has_work: >-
   {{ upgrade_reboot == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
 upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
-upgrade_accepted: >-
-  {{ (upgrade_by_apt.stdout_lines | default([]) + upgrade_by_dpkg.stdout_lines | default([]))
-     | select('search', 'overcommit accepted') | list }}
 
 # The result of the kc-drill that knows the outcome
 upgrade_drilled: "{{ upgrade_drill_ended if upgrade_drill_begun.rc == 0 else upgrade_drill_begun }}"
-upgrade_drill_text: "{{ upgrade_drilled.stderr_lines | default(['no drill is possible: the installed release has no kc-drill'], true) | last }}"
+upgrade_drill_text: "{{ upgrade_drilled.stderr_lines | last | default('') }}"
 
-# The node's output of kc-status --json before it is emptied. Older releases lack the keys drill and snapshot.
+# The node's output of kc-status --json before it is emptied.
 upgrade_start: "{{ upgrade_before.stdout | from_json }}"
 upgrade_vms: "{{ upgrade_start.vms | selectattr('runs_on', 'equalto', inventory_hostname) | map(attribute='name') | list }}"
 # The guests with a usable snapshot on this node. That of a stopped guest would be lost, too, by the reboot.
-upgrade_snapshots: >-
-  {{ upgrade_start.vms | selectattr('snapshot', 'defined') | selectattr('snapshot') | rejectattr('snapshot.void')
-     | map(attribute='name') | list }}
-upgrade_drills: >-
-  {{ upgrade_start.get('drill', {}).get('passed', 0) > 0 if upgrade_drill is none else upgrade_drill | bool }}
+upgrade_snapshots: "{{ upgrade_start.vms | selectattr('snapshot') | rejectattr('snapshot.void') | map(attribute='name') | list }}"
+upgrade_drills: "{{ upgrade_start.drill.passed > 0 if upgrade_drill is none else upgrade_drill | bool }}"
 
-# Unlike sector sizes stop the next upgrade, but not this one: they show only once both nodes have been upgraded
 upgrade_is_well: >-
-  {{ upgrade_well.rc == 0 or (upgrade_well.rc == 1 and upgrade_well.stdout is search('(?m)^!')
-     and upgrade_obstacles | reject('search', '^sectors$| .sectors.$') | list | length == 0) }}
+  {{ upgrade_well.rc == 0 or (upgrade_well.rc == 1 and upgrade_well.stdout is search('(?m)^!') and upgrade_obstacles | length == 0) }}
 
 # One node's output of kc-status --json
 upgrade_view: "{{ upgrade_seen.stdout | default('{}', true) | from_json }}"

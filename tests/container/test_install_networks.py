@@ -11,14 +11,11 @@ import pytest
 
 from tests.container.bare_node import PACKAGES, boot, boot_with
 from tests.container.conftest import sample
-from tests.container.upgrades import boots, prepare_for_upgrade, upgrade
-from tests.lab import package, setup
-from tests.lab.container import DISKS, ContainerPair
+from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_12
 from tests.lab.net import mac
 from tests.lab.network_play import NetworkPlay
 from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, office_lan, what_works
-from tests.lab.pair import NODES, PRODUCTION, SWITCH
 from tests.lab.starting_networks import STARTS, Start
 
 pytestmark = pytest.mark.hours
@@ -98,23 +95,6 @@ def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot
     boot(pair)
     assert_works(pair, BASICS, SOON)
     assert_is_a_node(pair, "prod")
-
-
-def test_upgrade_from_0_4_mends_both_nodes_before_it_reboots_them(tmp_path_factory: pytest.TempPathFactory) -> None:
-    with closing(ContainerPair(package.released("db285af2"), PACKAGES)) as pair:
-        for node in NODES:
-            boot_with(pair, node, STARTS["installer static"])
-        NetworkPlay(pair, tmp_path_factory.mktemp("old"), NODES).install_released("networkd", "prod", "stor")
-        setup.write_config(pair, DISKS, setup.GUESTS, **setup.SETTINGS)
-        setup.start(pair)
-        control = prepare_for_upgrade(pair, tmp_path_factory.mktemp("new"))
-        control.wait_until_healthy(3 * SOON)
-        before = boots(control)
-        upgrade(control, upgrade_deb=str(package.deb()))
-        assert boots(control) == [count + 1 for count in before]
-        for node in NODES:
-            assert_is_a_node(pair, "prod", PRODUCTION[node], node)
-            pair.run(node, f"ping -qc1 {SWITCH}")
 
 
 SWAPPED = {"production_interface": "stor", "storage_interface": "prod"}

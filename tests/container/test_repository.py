@@ -21,7 +21,7 @@ from tests.lab.repository import INSTALL, Publisher, add_source, installed, page
 
 pytestmark = pytest.mark.hours
 
-OLDER = "0.3"
+OLDER = "0.10"
 RECOMMENDED = ["python3-virt-firmware"]  # apt would fetch it from Debian 13, which the nodes cannot reach
 UPGRADE, CHECK = page_lines("upgrade", "With apt alone")
 SETTLED = "cd /run/kisscluster && grep -q unbroken=yes links && test -e even/web1"
@@ -73,7 +73,7 @@ def test_apt_refuses_a_tampered_repository_and_installs_the_signed_package(publi
 @pytest.fixture
 def pair(publisher: Publisher, request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
     """Marked guests run on the last release, and the repository also has this checkout's version."""
-    older = package.released("08077b03")
+    older = package.released(package.RELEASED[-1])
     publisher.publish(older, package.deb())
     suite = getattr(request, "param", "trixie")
     more = RECOMMENDED if suite == "trixie" else []
@@ -177,7 +177,7 @@ def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_r
 
 @pytest.mark.rare
 def test_unattended_upgrades_upgrades_the_package_only_if_its_origin_is_allowed(publisher: Publisher) -> None:
-    older = package.released("08077b03")
+    older = package.released(package.RELEASED[-1])
     publisher.publish(older, package.deb())
     with closing(ContainerPair(older, [*RECOMMENDED, "unattended-upgrades"])) as pair, served(publisher, pair):
         add_source(publisher, pair, "node1")

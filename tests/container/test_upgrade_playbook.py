@@ -22,8 +22,6 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
 NEWER = "99.0"
-# test_upgrade_from_release has the releases between them
-RELEASES = [pytest.param(package.RELEASED[0], marks=pytest.mark.hours), package.RELEASED[-1]]
 HEALTH_TIME, WRITE_TIME = 30, 10  # seconds
 
 
@@ -40,13 +38,12 @@ def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine
 ADD_FENCE_COMMANDS = f"""sed -i 's|^    storage = .*|&\\n    fence = "touch /root/fenced; false"|' {setup.CONFIG}"""
 
 
-@pytest.mark.parametrize("commit", RELEASES)
-def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_path: Path) -> None:
+def test_upgrade_from_the_last_release_keeps_guests_and_configuration(tmp_path: Path) -> None:
     """No configuration file changes, and a fence command without `fence_timeout` must still succeed.
 
     Only DRBD's common options change: they gain those for speed, unless the administrator has set them.
     """
-    pair = ContainerPair(package.released(commit))
+    pair = ContainerPair(package.released(package.RELEASED[-1]))
     try:
         make_healthy(pair)
         for node in NODES:
@@ -80,34 +77,10 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
         pair.close()
 
 
-@pytest.mark.rare
-def test_upgrade_from_0_3_accepts_and_reports_an_overcommit_but_no_larger_one(tmp_path: Path) -> None:
-    """Each node has room for one guest, so web2 is stopped during the upgrade."""
-    with closing(ContainerPair(package.released("08077b03"))) as pair:
-        make_healthy(pair)
-        pair.run("node2", "kc-vm-stop web2", timeout=60)
-        for node in NODES:
-            reserve = (int(pair.run(node, "grep MemTotal /proc/meminfo").stdout.split()[1]) >> 10) - 150
-            pair.run(node, f"sed -i '1i reserve = {reserve}' {setup.CONFIG} && systemctl restart kc-heartbeat")
-        control = prepare_for_upgrade(pair, tmp_path)
-        control.wait_until_healthy(HEALTH_TIME)
-        files = {node: stored_files(pair, node) for node in NODES}
-        assert upgrade(control, upgrade_deb=str(package.deb())).count("overcommit accepted") == 2
-        for node in NODES:
-            del files[node][drbd_common.PATH[1:]]
-            assert files[node].items() <= stored_files(pair, node).items()
-        pair.run("node2", "kc-vm-start web2", timeout=60)
-        control.wait_until_healthy(HEALTH_TIME)
-        for node in NODES:
-            assert pair.run(node, "kc-status").stdout.count("accepted at the upgrade") == 2
-        pair.run("node1", "sed -i 's/^memory *=.*/memory = 80/' /etc/kisscluster/vm/web2.conf")
-        assert "set accept_overcommit" in pair.run("node1", "kc-status", check=False).stdout
-
-
 @pytest.fixture(scope="module")
 def old_control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine]:
-    """Both nodes run 0.3."""
-    with closing(ContainerPair(package.released("08077b03"))) as pair:
+    """Both nodes run the last release."""
+    with closing(ContainerPair(package.released(package.RELEASED[-1]))) as pair:
         make_healthy(pair)
         yield prepare_for_upgrade(pair, tmp_path_factory.mktemp("old"))
 
@@ -122,13 +95,13 @@ def test_upgrade_that_would_invalidate_a_guests_snapshot_is_refused_before_any_g
         old_control: ControlMachine) -> None:
     control, pair, deb = old_control, old_control.pair, str(package.deb())
     pair.run("node2", "kc-snapshot web2", timeout=60)
-    before, start = boots(control), time.monotonic()
+    before, start, old = boots(control), time.monotonic(), version(control, "node1", "kisscluster")
     for program, reboot in ((DEBIAN_12, "always"), (DEBIAN_13, "always"), (DEBIAN_13, "needed")):
         output = upgrade(control, expect=2, program=program, upgrade_deb=deb, upgrade_reboot=reboot)
         assert '"The upgrade of node2 would void the snapshot of web2.",\n' in output
         assert '"    kc-snapshot --delete web2"\n' in output and max(map(len, output.splitlines())) < 400
     assert changed(upgrade(control, upgrade_reboot="needed")) == [0, 0], "with nothing to upgrade, no node is emptied"
-    assert boots(control) == before and [version(control, node, "kisscluster") for node in NODES] == ["0.3", "0.3"]
+    assert boots(control) == before and [version(control, node, "kisscluster") for node in NODES] == [old, old]
     for vm, settings in VMS.items():
         assert {dot.node for dot in pair.dots(vm).after(start)} == {settings.home}
     pair.run("node2", "kc-rollback --yes web2", timeout=120)

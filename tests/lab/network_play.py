@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from tests.lab import history
 from tests.lab.control_machine import COLLECTION, DEBIAN_13, ControlMachine
@@ -41,6 +42,9 @@ class NetworkPlay:
 
     def _run(self, play: Mapping[str, object], words: list[str], expect: int) -> str:
         (self.top / "play.yml").write_text(json.dumps([{"hosts": self.nodes, "gather_facts": False, **play}]))
-        (self.top / "pair.yml").write_text(json.dumps(self.control.inventory("")))
+        inventory: Any = self.control.inventory("")
+        for node, variables in inventory["kisscluster"]["hosts"].items():
+            variables["kisscluster_missing"] = node not in self.nodes
+        (self.top / "pair.yml").write_text(json.dumps(inventory))
         self.control.mitogen = words[0] == DEBIAN_13  # the others also test ssh's own connection
         return self.control.run([*words, "-i", "pair.yml", "play.yml"], expect, 900)

@@ -156,7 +156,7 @@ def test_vms_role_names_each_node_that_lacks_the_kisscluster_package(collection:
     report = json.loads((tmp_path / "report").read_text())
     assert done.returncode == 2 and not report["done"], done.stdout
     assert [line.partition(": run ")[0] for line in report["told"]] == [
-        f"{node}: KISScluster 0.4 or later is needed" for node in ("node1", "node2")]
+        f"{node}: KISScluster is not installed" for node in ("node1", "node2")]
 
 
 def names_of_results(tasks: list[dict[str, Any]], conditional: bool = False) -> Iterator[tuple[str, bool]]:

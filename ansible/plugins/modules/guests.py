@@ -20,6 +20,8 @@ import sys
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..module_utils.oldest_release import installed, refusal
+
 LIB = "/usr/share/kisscluster/lib"
 
 
@@ -29,12 +31,13 @@ def main() -> None:
         "request": {"type": "str", "required": True, "no_log": True},  # it would fill the journal
     }
     module = AnsibleModule(options, supports_check_mode=True)
+    if module.params["verb"] == "look" and (lines := refusal(module, "this node", installed(module))):
+        module.fail_json(" ".join(lines))
     sys.path.insert(0, LIB)
     try:
         from kisscluster.configure.api import serve
     except ImportError as error:
-        why = "KISScluster 0.4 or later is needed: run kisscluster.pair.install or kisscluster.pair.upgrade"
-        module.fail_json(f"{why}, or use the collection of the node's version ({error})")
+        module.fail_json(f"KISScluster is not installed: run kisscluster.pair.install ({error})")
     module.exit_json(changed=False, answer=serve(module.params["verb"], module.params["request"]))
 
 

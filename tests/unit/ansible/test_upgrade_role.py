@@ -4,6 +4,7 @@ import io
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from contextlib import redirect_stdout
@@ -131,9 +132,10 @@ def test_upgrade_refuses_a_guest_with_a_snapshot_and_prints_no_overlong_line(tmp
     inventory = {"kisscluster": {"hosts": {"node1": {}, "node2": {}}, "vars": local}}
     play = {"hosts": "node1", "gather_facts": False, "environment": {"PATH": f"{tmp_path}:/usr/bin:/bin"},
             "vars": {"upgrade_choice": {}},  # leaves this machine's apt alone
-            "tasks": [{"import_role": {"name": str(ROLE), "tasks_from": "check"}}]}
+            "tasks": [{"import_role": {"name": "kisscluster.pair.upgrade", "tasks_from": "check"}}]}
     for name, content in {"pair.json": inventory, "play.json": [play]}.items():
         (tmp_path / name).write_text(json.dumps(content))
+    shutil.copytree(ROOT / "ansible", tmp_path / "collections/ansible_collections/kisscluster/pair")
     done = subprocess.run([tool("ansible-playbook"), "-i", "pair.json", "play.json"], cwd=tmp_path, text=True,
                           env=os.environ | {"ANSIBLE_HOME": str(tmp_path), "PYTHONPATH": ""}, capture_output=True)
     assert done.returncode == 2 and '"    kc-snapshot --delete web1"\n' in done.stdout, done.stdout

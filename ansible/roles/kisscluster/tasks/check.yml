@@ -1,6 +1,9 @@
 ---
 # These checks run before anything is changed. No task in this file changes a node.
 
+- name: Check that no release is skipped
+  ansible.builtin.import_tasks: check_version.yml
+
 - name: Check that the run covers exactly two nodes
   ansible.builtin.assert:
     that:

@@ -1,5 +1,8 @@
 ---
 # The playbook runs tasks/check.yml and tasks/network.yml first, each in its own play.
+- name: Check that no release is skipped
+  ansible.builtin.include_tasks: check_version.yml
+  when: kisscluster_version_checks is not defined
 - name: Set the host names
   ansible.builtin.import_tasks: names.yml
 - name: Install the packages

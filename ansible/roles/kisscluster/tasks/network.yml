@@ -1,4 +1,8 @@
 ---
+- name: Check that no release is skipped
+  ansible.builtin.include_tasks: check_version.yml
+  when: kisscluster_version_checks is not defined
+
 - name: Set up the networks
   when: kisscluster_network != 'leave'
   block:

@@ -46,6 +46,9 @@ kisscluster_packages:
   - qemu-utils
   - zstd
 
+# Only a package file upgrades a node here
+kisscluster_upgrades_stopped: "{{ kisscluster_deb | length > 0 }}"
+
 # The version of the package kisscluster for a node that lacks it
 kisscluster_choice: >-
   {{ dict(kisscluster_installed | zip(kisscluster_installed | map('extract', hostvars, 'kisscluster_versions')))

@@ -2,6 +2,11 @@
 # These checks run before any guest moves or any package is upgraded.
 # A message of several lines is printed by debug: assert and fail would join it into one line with the task's data.
 
+- name: Check that no release is skipped
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/check_version.yml
+  vars:
+    kisscluster_upgrades_stopped: false  # this role needs a running pair
+
 - name: Check that the inventory has two nodes
   ansible.builtin.assert:
     that: upgrade_nodes | length == 2

@@ -4,3 +4,4 @@ This library is internal, and may change in any release. Scripts use the command
 """
 
 VERSION = "0.11"
+OLDEST_PEER = "0.10"  # a pair spans at most one release

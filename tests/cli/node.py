@@ -14,6 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from unittest.mock import patch
 
+from kisscluster import VERSION
 from kisscluster.base.cli import NO_REASON, Call
 from kisscluster.base.ssh import MARK
 from kisscluster.cluster.decide.drbd_state import Drbd
@@ -72,7 +73,7 @@ class FakeNode:
         ssh.chmod(0o755)
         self.beat()
         self.links(HEALTHY)
-        self.facts({"peer/local/lan": "steady", "peer/boot": "ab" * 16})
+        self.facts({"peer/local/lan": "steady", "peer/local/version": VERSION, "peer/boot": "ab" * 16})
         for vm in ("web1", "web2"):
             self.drbd(vm, BOTH_SECONDARY)
 

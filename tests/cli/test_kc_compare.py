@@ -24,7 +24,7 @@ class Comparison:
         self.node, self.log = node, node.base / "kmsg"
         self.log.write_text(f"3,1,1,-;{BAD}\n")  # of an earlier comparison
         node.drbd("web1", PRIMARY)
-        node.facts({"local/running/web1": "", "peer/local/version": "0.2"})
+        node.facts({"local/running/web1": ""})
         disk, link = node.base / "drbd11", node.base / "by-res/web1/0"
         with disk.open("wb") as stream:
             stream.truncate(SECTORS * 512)
@@ -241,7 +241,7 @@ def test_typed_comparison_finds_damage_in_the_part_that_an_interrupted_one_has_p
     assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
 
 
-def test_continued_comparison_keeps_a_difference_that_a_peer_with_0_4_has_found_meanwhile(pair: Comparison) -> None:
+def test_continued_comparison_keeps_a_difference_that_was_recorded_after_its_place(pair: Comparison) -> None:
     add_difference(pair)
     pair.node.drbd("web1", PRIMARY, oos=12)
     pair.node.facts({"../lib/past/compare.place/web1": "1797000100 1797000000 0 131072 0",
@@ -298,7 +298,7 @@ def test_block_that_is_equal_when_compared_again_is_not_reported(pair: Compariso
     ({"peer/local/comparing": "web2"}, 75, "node2 is comparing another guest"),
     ({"plan": "start:web2"}, 75, "guests start or move"),
     ({"local/maintenance": "yes 1"}, 75, "maintenance is on"),
-    ({"peer/local/version": None}, 69, "upgrade node2 first"),
+    ({"links": str(SILENCE), "peer/local/version": None}, 75, "node2 is not heard"),
     ({"local/running/web1": None}, 1, "web1 does not run"),
 ])
 def test_compare_refuses_with_a_reason_while_the_cluster_is_busy_or_not_ready(

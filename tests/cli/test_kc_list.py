@@ -128,7 +128,7 @@ def test_list_shows_the_load_of_a_busy_guest(pair: FakeNode) -> None:
     assert 0 < row["cpu_percent"] <= 110 and row["network_rate"] == 0
 
 
-def test_list_shows_the_load_of_guests_as_unknown_if_the_peer_runs_an_older_release(pair: FakeNode) -> None:
+def test_list_shows_the_load_of_guests_as_unknown_if_the_peer_reports_none(pair: FakeNode) -> None:
     lines, messages = long_lines(pair)
     assert "web2 node2 running 64M 1 ? ? ? ? 192.0.2.32" in lines and "systemd-cgtop" in messages
     assert "disk in vg0 at most 499G 499G ?" in lines and "memory at most 5.3G 5.3G ?" in lines

@@ -85,5 +85,5 @@ def test_size_that_kc_list_shows_as_left_fits_when_typed() -> None:
 @pytest.mark.parametrize(("typed", "written"), [
     ("memory: 1.5G", "memory = 1536M"), ("memory: 4 GB", "memory = 4 GB"),
     ("backup_at: '2:00'", "backup_at = 02:00"), ("backup_at: 2:00, 14:00", "backup_at = 02:00, 14:00")])
-def test_generated_file_has_only_spellings_that_an_older_peer_reads(typed: str, written: str) -> None:
+def test_generated_file_has_only_spellings_that_existing_files_have(typed: str, written: str) -> None:
     assert written in generated(typed).splitlines()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import time
 from functools import partial
 from pathlib import Path
 
@@ -12,13 +14,12 @@ from tests.lab.package import RELEASED
 from tests.lab.pair import NETWORKS, NODES, wait
 from tests.net.heartbeat_pair import DISCONNECTED, EVEN, HeartbeatPair
 
-BETWEEN = [pytest.param(commit, marks=pytest.mark.hours) for commit in RELEASED[1:-2]]  # CI has no time for them
+UNSUPPORTED = {"26c90a7": "0.1", "f08fbe7": "0.1", "ab627d72": "0.6", "ef8c5f74": "0.8"}
 
 
-@pytest.fixture(scope="session", params=[RELEASED[0], *BETWEEN, *RELEASED[-2:]])
-def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def programs(commit: str, folder: Path) -> Path:
     """The programs of a release, out of this checkout's history."""
-    return history.extract(request.param, tmp_path_factory.mktemp("released"), "bin", "lib", "ansible") / "bin"
+    return history.extract(commit, folder / commit, "bin", "lib", "ansible") / "bin"
 
 
 def decides(heartbeats: HeartbeatPair, node: str, decision: str) -> bool:
@@ -35,9 +36,9 @@ def is_healthy(heartbeats: HeartbeatPair) -> bool:
 
 
 @pytest.mark.parametrize("old", NODES)
-def test_nodes_with_an_old_and_the_current_release_detect_each_others_death_and_return(
-        heartbeats: HeartbeatPair, released: Path, old: str) -> None:
-    heartbeats.bins[old] = released
+def test_nodes_with_the_last_and_the_current_release_detect_each_others_death_and_return(
+        heartbeats: HeartbeatPair, tmp_path: Path, old: str) -> None:
+    heartbeats.bins[old] = programs(RELEASED[-1], tmp_path)
     heartbeats.start()
     for survivor, dead in (NODES, NODES[::-1]):
         wait(partial(is_healthy, heartbeats), 15, "both are healthy")
@@ -50,3 +51,43 @@ def test_nodes_with_an_old_and_the_current_release_detect_each_others_death_and_
             heartbeats.net.silence(dead, network, False)
         heartbeats.drbd(survivor, EVEN)
         heartbeats.start(dead)
+
+
+def test_last_release_that_hears_nothing_is_not_blamed_for_its_secret_or_its_version(
+        heartbeats: HeartbeatPair, tmp_path: Path) -> None:
+    """It then adds datagrams of protocol 1."""
+    heartbeats.bins["node2"] = programs(RELEASED[-1], tmp_path)
+    heartbeats.start()
+    wait(partial(is_healthy, heartbeats), 15, "both are healthy")
+    version = heartbeats.read("node1", "peer/local/version")
+    for network in NETWORKS:
+        heartbeats.net.silence("node2", network, True, "in")
+    wait(lambda: heartbeats.fact("node2", "lan") == "gone", 10, "node2 has sent protocol 1 for a while")
+    assert heartbeats.fact("node1", "storage") == "down" and heartbeats.fact("node1", "secret") is None
+    assert heartbeats.read("node1", "peer/local/version") == version
+
+
+@pytest.mark.parametrize("commit", UNSUPPORTED)
+def test_unsupported_peer_raises_an_alarm_and_neither_node_takes_over(
+        heartbeats: HeartbeatPair, tmp_path: Path, commit: str) -> None:
+    """DRBD is disconnected, so that it is no sign of life."""
+    heartbeats.bins["node2"] = programs(commit, tmp_path)
+    for node in NODES:
+        heartbeats.drbd(node, DISCONNECTED)
+    heartbeats.start()
+    step = f"node2 runs KISScluster {UNSUPPORTED[commit]}, and this version needs 0.10 or later"
+    wait(lambda: step in heartbeats.run("node1", "kc-quorum").stdout, 15, "the refusal")
+    end = time.monotonic() + 3  # over two deadtimes
+    while time.monotonic() < end:
+        assert decides(heartbeats, "node1", "hold") and heartbeats.fact("node2", "trace") == "up"
+        assert not decides(heartbeats, "node2", "all")
+    problems = json.loads(heartbeats.run("node1", "kc-status", "--json").stdout)["problems"]
+    about_peer = [shown["text"] for shown in problems if shown["topic"] in ("unsupported", "version", "peer", "secret")]
+    assert [step in text for text in about_peer] == [True]
+
+    heartbeats.kill("node2")
+    heartbeats.bins["node2"] = programs(RELEASED[-1], tmp_path)
+    for node in NODES:
+        heartbeats.drbd(node, EVEN)
+    heartbeats.start("node2")
+    wait(partial(is_healthy, heartbeats), 15, "the named step has ended the refusal")

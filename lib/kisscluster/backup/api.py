@@ -55,7 +55,7 @@ def store_problems(local: LocalNode, timeout: float) -> list[str]:
 
 
 def ambiguous_settings(local: LocalNode) -> tuple[str, list[int]]:
-    """The path of restic.env, and its lines that releases read differently. A try of the store reports errors."""
+    """The path of restic.env, and its lines that a shell reads differently. A try of the store reports errors."""
     from kisscluster.backup.store.restic import SETTINGS
     from kisscluster.backup.store.restic_env import ambiguous_lines
 

@@ -145,7 +145,7 @@ def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
         return theirs.yes and theirs.counter == mine.counter
 
     if not wait_for_peer(call, local, has_flag, FLAG_TIMEOUT):
-        why = f"{peer} did not confirm that the guest must stay down: does it run an older KISScluster?"
+        why = f"{peer} did not confirm that the guest must stay down: see kc-status"
         raise Failure(Exit.UNAVAILABLE, f"{vm}: nothing was changed: {why}")
 
 

@@ -10,7 +10,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Config, vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
-from kisscluster.base.state_names import Flags, Past, Run, Var
+from kisscluster.base.state_names import Flags, Past, Var
 from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -28,9 +28,9 @@ def _stored(local: LocalNode) -> str:
 
 
 def _is_new(local: LocalNode) -> bool:
-    """No backup can have this pair's identifier yet. Release 0.5 derives it, and takes none from its peer."""
+    """No backup can have this pair's identifier yet."""
     has_saved = local.state.has(Var.PAIR_SAVED) or local.state.names(Var.PAST.folder(Past.BACKUP))
-    return not (vm_names(local.config) or has_saved) and local.run.read(Run.VERSION.peer) != "0.5"
+    return not (vm_names(local.config) or has_saved)
 
 
 def pair_id(local: LocalNode) -> str:

@@ -8,6 +8,7 @@ Other modules only report a key with its parameters: by `problem()`, or by `find
 from enum import IntEnum
 from typing import NamedTuple
 
+from kisscluster import OLDEST_PEER
 from kisscluster.base import decision_reasons as reasons
 
 
@@ -86,7 +87,7 @@ POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
 RELOAD_NM = " > /etc/NetworkManager/conf.d/kisscluster-{what}.conf && systemctl reload NetworkManager"
 # linux-image-amd64 would install that kernel again
 REMOVE_KERNEL = "apt remove linux-image-{what} && apt-mark hold linux-image-amd64"
-# kc-quorum's path and timer are aliases of kc-failover's, except on a node with an older release
+# kc-quorum's path and timer are aliases of kc-failover's, and can be masked on their own
 UNITS = "kisscluster.target kc-{{quorum,failover}}.{{path,timer,service}}"
 TICK = "kc-quorum.service kc-housekeeping.{{path,timer,service}}"
 # Topics that several rows share
@@ -160,7 +161,8 @@ ALARMS = {
         "switch it off, because it may start guests; the command gives this pair a new secret"),
     "duplicate:other": Row(WARNING, "another machine has the names and the secret of this pair: {machines}", "",
         "switch it off"),
-    # The released upgrade roles look for a phrase of each of the next two rows, and of fences:no_timeout
+    "unsupported:peer": Row(CRITICAL, "{reason}", f"apt install ./kisscluster_{OLDEST_PEER}_all.deb",
+        "copy that package to the node first; its installation stops no guest"),
     "version:differs": Row(WARNING, "the nodes run different versions of KISScluster: {mine} on this node, "
         "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb",
         "copy that package to the node first, or take it from your repository: apt update && apt install kisscluster",
@@ -168,7 +170,6 @@ ALARMS = {
     "card:answers": Row(WARNING, "the peer's network card on the {network} answers while the peer is off: "
         "that is no sign of life any more", stops_upgrade=False),
     "room:too_small": Row(WARNING, TOO_SMALL + "; after a failover {guests} would stay down"),
-    # The released upgrade roles look for a phrase of the next row
     "room:tight": Row(WARNING, TOO_SMALL + "; a failover starts them all, but the kernel may then kill one",
         stops_upgrade=False),
     "room:too_many": Row(WARNING, "{reason}"),
@@ -280,7 +281,7 @@ ALARMS = {
     "restless:flapping": Row(CRITICAL, "{counts}", "kc-log --since '2 hours ago'",
         "for a cable, check its plugs, then replace it; otherwise read the output of the command", "log",
         topic=LOCAL),
-    # The advice is part of the text, because an older peer knows only the released remedies
+    # The advice is part of the text, because a peer with 0.10 knows only the released remedies
     "restless:gaps": Row(CRITICAL, "{counts}; that can cancel a failover: {advice}", *EDIT),
     "fence:syntax": Row(CRITICAL, NO_FENCE + "the shell does not understand it", *EDIT),
     "fence:program": Row(CRITICAL, NO_FENCE + "{path} is not there, or cannot be run", *EDIT),
@@ -497,7 +498,7 @@ ALARMS = {
         "restore the line on both nodes, or write `backup = no` if that is intended"),
     "backup:ended": Row(WARNING, "no backups any more: its earlier pair made them, and this one has `backup = no`",
         EDITOR, "give it its own `backup`, or `backup: no` if that is intended; then type kc-configure"),
-    "backup:ambiguous": Row(WARNING, "line {line} of {file} has a value that releases of KISScluster read differently",
+    "backup:ambiguous": Row(WARNING, "line {line} of {file} has a value that a shell would read differently",
         EDITOR, "write the value out, without variables, in single quotes and on a line of its own"),
     "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup", topic=Topic(weekly=True)),

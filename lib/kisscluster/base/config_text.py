@@ -16,7 +16,7 @@ def short(text: str) -> str:
 
 
 def mistake(file: str, section: str, key: str, value: object, expected: str) -> str:
-    """Format one error. The Ansible collection parses this format."""
+    """Format one error."""
     if value is None:
         shown = "missing"
     elif value is SECRET:

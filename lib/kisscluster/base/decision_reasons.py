@@ -12,3 +12,7 @@ PING_DOWN = "the ping address does not answer: until it does, no node takes over
 DUPLICATE = "another machine holds this node's place: this one is a copy, or was replaced"
 NO_IP = "no IP on the {network}: a firewall, or a wrong address, netmask or route"
 CONFIG_DIFFERS = "the nodes' configuration differs"
+UNSUPPORTED = (
+    "the peer runs KISScluster {version}, and this version needs {oldest} or later: "
+    "guests stay where they are; install {oldest} on the peer"
+)

@@ -180,7 +180,7 @@ class Actor:
         self.local.run.remove(note)
 
     def _check_may_adjust(self, name: str) -> None:
-        """`drbdadm adjust` attaches and connects. An older node may have planned, so the step checks both itself."""
+        """`drbdadm adjust` attaches and connects. The facts may have changed since the plan."""
         node = state_files.node_facts(self.local)
         vm = state_files.vm_facts(self.local, name, "", node=node)
         if why := attach_refusal(node, vm):
@@ -253,7 +253,7 @@ class Actor:
         return words
 
     def _check_no_snapshot(self, name: str) -> None:
-        """It may be newer than the plan, or an older release may have planned."""
+        """It may be newer than the plan."""
         if self.local.run.has(Run.SNAPSHOT / name) or self.local.run.has(Run.SENT_SNAPSHOT.peer / name):
             raise Failure(Exit.UNSAFE, f"a larger disk would end its snapshot: first kc-snapshot --delete {name}")
 

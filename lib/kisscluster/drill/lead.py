@@ -49,7 +49,6 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
     return rules.Situation(
         state_files.node_facts(local),
         [facts for _, _, facts in facts_of_all(local, vms)],
-        peer_drills=run.has(Run.HAS_DRILL.peer),
         power_on=bool(local.config.me.power_on),
         foreign=tuple(name for name in used if name not in names),
         jobs=tuple(jobs),

@@ -18,7 +18,6 @@ class Situation(NamedTuple):
 
     node: NodeFacts
     vms: list[VmFacts]  # the real guests
-    peer_drills: bool = True  # its release has kc-drill
     power_on: bool = False  # the peer has a command to switch this node on
     foreign: tuple[str, ...] = ()  # DRBD resources that are in use, and belong to no guest
     jobs: tuple[str, ...] = ()  # what works on this node, and must not be cut off
@@ -33,7 +32,7 @@ def impossible(now: Situation) -> str:
     """Why this pair cannot have a drill until it is changed, or ""."""
     reasons = (
         (now.node.missing, "the peer is not installed yet"),
-        (now.node.alive and not now.peer_drills, "the peer runs a release without kc-drill: upgrade it first"),
+        (now.node.unsupported, now.node.unsupported),
         (not now.vms, "the pair has no guest"),
         (
             now.node.me_fence and not now.power_on,

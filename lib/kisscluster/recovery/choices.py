@@ -65,6 +65,8 @@ def is_half_done(vm: VmFacts) -> bool:
 
 def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_crossed: bool = False) -> str:
     """Why the chosen copy cannot be kept, if so."""
+    if node.unsupported:
+        return node.unsupported
     if kind == Dispute.STALE and keep_mine and vm.frozen and vm.me.disk in INCOMPLETE:
         return "DRBD cannot unfreeze an incomplete copy: bring the peer back, or reset this node and choose again"
     if kind == Dispute.STALE:
@@ -83,13 +85,6 @@ def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_c
         return "there is no split brain, and this node has the newest copy"
     if peer_crossed if keep_mine else is_crossed(vm):
         return f"the copy on {where} is not whole: some of its volumes may already have the other node's data"
-    return ""
-
-
-def release_refusal(kind: Dispute, node: NodeFacts, vm: VmFacts) -> str:
-    """Why the peer cannot discard its copy, if so. An older kc-resolve lets DRBD choose for each volume."""
-    if kind != Dispute.STALE and vm.has_several_volumes and node.peer_before_0_9:
-        return "the peer's older KISScluster could mix the volumes of both copies: first install the new package there"
     return ""
 
 

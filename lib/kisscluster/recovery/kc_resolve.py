@@ -41,7 +41,6 @@ from kisscluster.recovery.choices import (
     must_force,
     question,
     refusal,
-    release_refusal,
 )
 from kisscluster.recovery.split_brain import offer_copy, take_peers_copy
 
@@ -125,19 +124,16 @@ def peer_sides(call: Call, local: LocalNode, names: list[str]) -> dict[str, Side
         for name, report in json.loads(ended.stdout).items():
             if name in out:
                 mib = report["mib"] if isinstance(report["mib"], int) else None
-                running, crossed = report["running"] is True, report.get("crossed") is True
+                running, crossed = report["running"] is True, report["crossed"] is True
                 out[name] = Side(other.name, str(report["since"])[:16], mib, running, crossed=crossed)
     except (ValueError, KeyError, TypeError, AttributeError):
-        pass  # the peer has an older release, or none
+        pass  # the peer has printed something else
     return out
 
 
-def why_not(call: Call, local: LocalNode, case: Case, keep_mine: bool, peer_crossed: bool = False) -> str:
-    """Why this choice is impossible, if so. An older peer that calls with --here has already done its half."""
-    why = refusal(case.kind, case.node, case.facts, keep_mine, peer_crossed)
-    if keep_mine and not why and not call.options.here:
-        why = release_refusal(case.kind, case.node, case.facts)
-    return local.config.names.put(why)
+def why_not(local: LocalNode, case: Case, keep_mine: bool, peer_crossed: bool = False) -> str:
+    """Why this choice is impossible, if so."""
+    return local.config.names.put(refusal(case.kind, case.node, case.facts, keep_mine, peer_crossed))
 
 
 def print_copies(call: Call, local: LocalNode, found: list[Case]) -> None:
@@ -153,7 +149,7 @@ def print_copies(call: Call, local: LocalNode, found: list[Case]) -> None:
     disputed = {case.vm.name: case for case in found if case.kind != Dispute.STALE}
     theirs = peer_sides(call, local, names) if disputed else {}
     for name, case in disputed.items():
-        refusals = [why_not(call, local, case, keep_mine, theirs[name].crossed) for keep_mine in (True, False)]
+        refusals = [why_not(local, case, keep_mine, theirs[name].crossed) for keep_mine in (True, False)]
         report += describe_copies(name, case.kind, (mine[name], theirs[name]), refusals)
     print(printable("\n".join(report)))
 
@@ -210,8 +206,7 @@ def end_split_brains(call: Call, local: LocalNode, vms: list[Vm], mine: bool) ->
         for vm in vms:
             offer_copy(call, local, vm)
     call.wake("failover")
-    # An older peer refuses to keep a copy that DRBD has outdated, but it reconnects by itself
-    if ended.status not in (Exit.OK, Exit.UNSAFE):
+    if ended.status:
         why = f"{peer} has not done its part ({ended.message or ended.status})"
         raise Failure(Exit.AGAIN, f"{why}; type on {peer}: {peers_half}")
     if acts_on_both:
@@ -234,9 +229,9 @@ def await_connection(call: Call, names: list[str], mine: bool) -> None:
         clock.sleep(clock.POLL_INTERVAL)
 
 
-def check_choice(call: Call, local: LocalNode, found: list[Case], mine: bool) -> None:
+def check_choice(local: LocalNode, found: list[Case], mine: bool) -> None:
     for case in found:
-        if why := why_not(call, local, case, mine):
+        if why := why_not(local, case, mine):
             raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
 
 
@@ -244,7 +239,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     """If the choice is impossible for any guest, raise Failure before anything is changed."""
     me, other = local.config.me.name, local.config.peer
     mine = call.options.keep == me
-    check_choice(call, local, found, mine)
+    check_choice(local, found, mine)
     names = [case.vm.name for case in found]
     for case in found:
         if (case.facts.peer if mine else case.facts.me).snapshot:
@@ -254,7 +249,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
         asked, found = found, cases(call, local)  # the peer may have returned while the question was open
         if [(case.vm.name, case.kind) for case in found] != [(case.vm.name, case.kind) for case in asked]:
             raise Failure(Exit.AGAIN, "the guests' state has changed meanwhile, so nothing was done: see kc-status")
-        check_choice(call, local, found, mine)
+        check_choice(local, found, mine)
     call.progress(f"keeping the copies of {call.options.keep}")
     for case in sorted(found, key=lambda case: not case.facts.frozen):  # these need not wait for another's start
         if case.kind == Dispute.STALE:

@@ -11,7 +11,7 @@ FAILED, SERVES = "Connected Primary/Secondary Diskless/UpToDate r", "Connected S
 def failed(node):
     node.volume_states("web1", FAILED, FAILED)
     node.facts({"local/running/web1": "", "peer/local/running/web2": "", "peer/drbd/web1": SERVES,
-                "peer/ahead/web1": "", "peer/local/version": "0.9"})
+                "peer/ahead/web1": ""})
     return node
 
 
@@ -46,13 +46,6 @@ def test_guest_waits_for_kc_migrate_unless_failback_is_migrate(failed, failback)
     assert f"failback is {failback}; to move it: kc-migrate web1 --to node2" in status(failed)
     assert ":web1" not in failed.call("kc-failover").stdout
     assert failed.call("kc-migrate", "--no-wait", "web1").returncode == 0
-
-
-@pytest.mark.parametrize("standby", ["no 1", "yes 1"])
-def test_guest_stays_beside_an_older_peer(failed, standby):
-    failed.facts({"peer/local/version": "0.8", "local/standby": standby})
-    assert ":web1" not in failed.call("kc-failover").stdout
-    assert failed.call("kc-migrate", "web1").returncode == 75
 
 
 @pytest.mark.parametrize(("volumes", "why"), [

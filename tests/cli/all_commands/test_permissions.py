@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import socket
 import subprocess
 import tempfile
 import threading
@@ -70,28 +69,18 @@ class SharedNode(FakeNode):
 
 
 @pytest.fixture
-def old_node() -> Iterator[SharedNode]:
+def node() -> Iterator[SharedNode]:
     """It lies directly below /tmp, because pytest's own folders are closed to other users."""
     base = Path(tempfile.mkdtemp(prefix="kc-trust-"))
     base.chmod(0o755)
     node = SharedNode(base)
-    shutil.chown(node.run, "root", "nogroup")
-    node.run.chmod(0o1775)
-    for name in ("alive", "links", "drbd", "peer", "wake"):
-        (node.run / "wake").mkdir(exist_ok=True)
-        shutil.chown(node.run / name, HEARTBEAT, "nogroup")
+    node.tmpfiles()
+    node.links(HEALTHY)
+    node.beat()
+    own = [node.run / name for name in ("heartbeat", "drbd", "even", "yields", "peer")]
+    subprocess.run(["chown", "-R", HEARTBEAT, *own], check=True)
     yield node
     shutil.rmtree(base)
-
-
-@pytest.fixture
-def node(old_node: SharedNode) -> SharedNode:
-    old_node.tmpfiles()
-    old_node.links(HEALTHY)
-    old_node.beat()
-    own = [old_node.run / name for name in ("heartbeat", "drbd", "even", "yields", "peer")]
-    subprocess.run(["chown", "-R", HEARTBEAT, *own], check=True)
-    return old_node
 
 
 def test_only_root_can_take_the_clusters_lock_files(node: SharedNode) -> None:
@@ -267,31 +256,6 @@ def test_failover_path_unit_watches_the_trigger_files_and_kc_failover_removes_th
     assert {path for path in watched if path.exists()} == {node.run / "heartbeat" / name}
     node.call("kc-failover")
     assert not any(path.exists() for path in watched)
-
-
-def test_upgrade_that_moves_the_heartbeats_files_to_their_own_folder_loses_no_state(old_node: SharedNode) -> None:
-    """The new commands, the new heartbeat and the new folders may arrive in any order."""
-    old_node.facts({"local/running/web1": "", "claim/web1": "home", "local/maintenance": "yes 3", "decision": "home"})
-    (old_node.run / "vm/web1").mkdir(parents=True)
-    with socket.create_server(str(old_node.run / "vm/web1/qmp"), family=socket.AF_UNIX):
-        before = old_node.snapshot()
-        healthy = (old_node.run / "links").read_text()
-        assert old_node.call("kc-quorum", "-n").returncode == 0  # new commands, old heartbeat
-        old_node.heartbeat("run.write('links', 'storage=down')", f"run.write('links', {healthy.strip()!r})",
-                      "run.flag('wake/failover')")  # new heartbeat, old folders
-        assert (old_node.run / "links").read_text() == healthy and (old_node.run / "wake/failover").exists()
-        assert old_node.call("kc-quorum", "-n").returncode == 0
-        old_node.tmpfiles()
-        assert old_node.call("kc-quorum", "-n").returncode == 75  # the old heartbeat cannot write any more
-        old_node.heartbeat(f"run.write('links', {healthy.strip()!r})", "run.flag('wake/failover')")
-        assert old_node.call("kc-quorum", "-n").returncode == 0
-        assert (old_node.run / "vm/web1/qmp").is_socket()
-    (old_node.run / "wake/failover").unlink()
-    assert {name: text for name, text in old_node.snapshot().items() if "/heartbeat/" not in name} == before
-    for name in ("alive", "links"):  # the old paths, for scripts and for a command that began before the upgrade
-        assert (old_node.run / name).read_text() == (old_node.run / "heartbeat" / name).read_text()
-    old_node.tmpfiles()
-    assert old_node.call("kc-quorum", "-n").returncode == 0
 
 
 def test_vm_stop_does_not_hang_on_a_pipe_in_place_of_qemus_pid_file(node: SharedNode) -> None:

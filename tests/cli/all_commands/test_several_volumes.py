@@ -116,7 +116,7 @@ def test_marker_serving_of_an_older_release_permits_no_resync(node):
 def split(node):
     node.volume_states("web1", APART("UpToDate"), APART("UpToDate"))
     node.ahead("web1").touch()
-    node.facts({"peer/ahead/web1": "", "peer/drbd/web1": APART("UpToDate"), "peer/local/version": "0.9"})
+    node.facts({"peer/ahead/web1": "", "peer/drbd/web1": APART("UpToDate")})
     node.answer("drbdadm", "dump", r"printf 'volume 0 {\nvolume 1 {\n'")
     return node
 
@@ -147,12 +147,12 @@ def test_resolve_fails_unless_it_sees_the_volumes_connect(split):
 
 
 @pytest.mark.parametrize(("mine", "facts", "offered"), [
-    (("UpToDate", "UpToDate"), {"peer/local/version": "0.8"}, ["node2"]),
+    (("UpToDate", "UpToDate"), {"peer/local/version": "0.9"}, []),
     (("UpToDate", "Outdated"), {"peer/ahead/web1": None}, ["node1"]),
     (("Outdated", "Outdated"), {"peer/ahead/web1": None}, ["node1", "node2"]),
     (("UpToDate", "UpToDate"), {"peer/drbd/web1": APART("Inconsistent")}, ["node1"]),
     (("UpToDate", "Inconsistent"), {"peer/drbd/web1": APART("Inconsistent")}, []),
-], ids=["old peer", "crossed", "all refused", "already discarded", "no whole copy"])
+], ids=["unsupported peer", "crossed", "all refused", "already discarded", "no whole copy"])
 def test_resolve_offers_only_choices_that_work_and_refuses_the_others(split, mine, facts, offered):
     split.volume_states("web1", *map(APART, mine))
     split.facts(facts)

@@ -13,7 +13,7 @@ from tests.cli.node import FakeNode, until, wait_for_polls
 def test_kc_compare_removes_its_state_file_and_exits_with_1_after_a_signal(
         node: FakeNode, number: int, line: str) -> None:
     node.drbd("web1", PRIMARY)
-    node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
+    node.facts({"local/running/web1": ""})
     asked, mark = node.base / "asked", node.run / "local/comparing"
     (node.base / "bin/ssh").write_text(f"#!/bin/sh\nmkdir {asked} && exec sleep 60\n")
     (node.base / "kmsg").touch()

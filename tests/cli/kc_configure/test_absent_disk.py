@@ -1,12 +1,8 @@
 """A disk is removed by the word `absent`. Its volume stays, and the guest never gets its old data by mistake."""
 
-import json
-import subprocess
-import sys
 
 import pytest
 
-from tests.lab import history, playbook
 from tests.unit.configure.model import OLD, Died, Pair
 
 THREE, TWO = ["1M", "1M", "1M"], ["1M", "absent", "1M"]
@@ -199,23 +195,3 @@ def test_changed_pool_gives_one_warning_with_the_recipe(pair, mail):
     (warning,) = done.notes
     assert not done.rounds and warning.startswith("defaults.yml: key pool, value 'vg1': existing disks stay in vg0")
     assert warning.endswith("/move-disks.md")
-
-
-def test_peer_of_0_9_plans_the_same_guests_and_refuses_a_removal_before_any_change(pair, tmp_path):
-    """The node with the older version makes the plan."""
-    tree = history.extract("a9c53c72", tmp_path / "0.9", "lib", "ansible")
-    serve = playbook.SERVE.replace("/usr/share/kisscluster", str(tree))
-
-    def ask(node, verb, request):
-        if verb != "plan":
-            return pair.ask(node, verb, request)
-        return json.loads(subprocess.check_output([sys.executable, "-c", serve, verb], input=json.dumps(request),
-                                                  text=True))
-
-    pair.define("mail", disks=THREE)
-    assert not playbook.play(ask, ["node1", "node2"], pair.folder).errors
-    assert volumes(pair) == [[0, 1, 2]] * 2 and not pair.run().rounds
-    pair.define("mail", disks=TWO)
-    done = playbook.play(ask, ["node1", "node2"], pair.folder)
-    assert not done.rounds and "key disks" in done.errors[0] and "expected a list of sizes" in done.errors[0]
-    remove(pair)

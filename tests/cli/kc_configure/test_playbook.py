@@ -146,19 +146,6 @@ def test_playbook_may_run_for_a_week_if_a_new_guest_imports_an_image(
     assert time_limit(call, load(str(pair.etc / "kisscluster.conf"), mine="node1")) == limit
 
 
-@pytest.mark.parametrize(("version", "brief"), [("0.2", ""), ("0.3", "kisscluster.pair.brief")])
-def test_configure_uses_the_peers_playbook_if_the_peer_runs_an_older_release(
-        pair: ConfigurePair, version: str, brief: str) -> None:
-    collection = pair.base / "peer/root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"
-    put(collection / ("plugins/callback/brief.py" if brief else "README.md"), "")
-    put(collection / "galaxy.yml", version)
-    pair.facts({"peer/local/version": version})
-    pair.set_playbook("cat $ANSIBLE_COLLECTIONS_PATH/*/*/pair/galaxy.yml; echo $ANSIBLE_STDOUT_CALLBACK")
-    done = pair.call("kc-configure")
-    assert done.returncode == 0
-    assert done.stderr.endswith(f"node2 has KISScluster {version}, so its playbook is used\n{version}\n{brief}\n")
-
-
 @pytest.mark.needs("ansible-playbook")
 def test_configure_finds_its_playbook_beside_an_ansible_cfg_with_other_collections(pair: ConfigurePair) -> None:
     collection = pair.base / "root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"

@@ -11,5 +11,5 @@ def pair(node: FakeNode) -> FakeNode:
     """web1 runs here, web2 on the peer, and the peer's release has kc-drill."""
     node.drbd("web1", PRIMARY)
     node.drbd("web2", SECONDARY)
-    node.facts({"peer/local/drills": "", "local/running/web1": "", "peer/local/running/web2": ""})
+    node.facts({"local/running/web1": "", "peer/local/running/web2": ""})
     return node

@@ -23,7 +23,7 @@ def test_drill_prints_its_steps_and_does_nothing_without_yes(pair: FakeNode, opt
 
 
 @pytest.mark.parametrize(("facts", "status", "reason"), [
-    ({"peer/local/drills": None}, 69, "node2 runs a release without kc-drill"),
+    ({"peer/local/version": "0.9"}, 69, "install 0.10 on node2"),
     ({"peer/local/drill": "0a0b emptying"}, 107, "another drill"),
     ({"local/ups": "battery primary 12.0"}, 107, "battery"),
     ({"peer/local/ups": "low secondary 12.0"}, 107, "battery"),

@@ -21,7 +21,6 @@ def test_periodic_check_removes_the_state_file_of_a_killed_kc_compare(node: Fake
 
 def test_periodic_check_saves_on_disk_that_the_peer_has_been_heard(tmp_path: Path) -> None:
     node = FakeNode(tmp_path)
-    node.facts({"peer/local/version": "0.3"})
     node.settle()
     assert (node.lib / "met").exists()
 

@@ -5,7 +5,6 @@ import signal
 
 import pytest
 
-from kisscluster import VERSION
 from tests.cli.all_commands.foreground import foreground, result
 from tests.cli.node import DEAD, FakeNode, until
 from tests.cli.situations import make_healthy
@@ -45,13 +44,8 @@ def test_guest_of_this_node_is_sent(node: FakeNode) -> None:
         assert result(process)[:2] == (0, "vm=web1 running=node2\n")
 
 
-@pytest.mark.parametrize(("version", "typed", "passed"), [
-    (VERSION, "web2 --to node1", "web2 --to node1"),
-    ("0.8", "--to node1 web2 -q", "web2 -q"), ("0.7", "--anywhere --to=node1 --timeout 9 web2", "--timeout 9 web2")])
-def test_peer_sends_its_guest_with_the_options_that_it_knows(
-        node: FakeNode, version: str, typed: str, passed: str) -> None:
-    node.facts({"peer/local/version": version})
-    assert (migrate(node, typed)[0], node.called()) == (42, [f"node2: kc-migrate {passed}"])
+def test_guest_of_the_peer_is_sent_by_the_peer(node: FakeNode) -> None:
+    assert (migrate(node, "web2 --to node1")[0], node.called()) == (42, ["node2: kc-migrate web2 --to node1"])
 
 
 @pytest.mark.parametrize("name", ["node3", ""])

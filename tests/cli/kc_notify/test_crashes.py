@@ -51,9 +51,3 @@ def test_typed_start_ends_the_warning(notifier: Notifier) -> None:
     later(notifier, 0)
     count_restarts(notifier, 0)
     assert later(notifier, 0) == ["well notice"]
-
-
-def test_old_crashes_that_release_0_9_has_counted_are_no_news(notifier: Notifier) -> None:
-    notifier.node.facts({"series/down.web1": "3 1 1000 1000 web1 failed and was started again"})
-    count_restarts(notifier, 3)
-    assert later(notifier, 0) == []

@@ -161,11 +161,9 @@ def test_deleted_guest_configuration_is_not_reported_as_a_guest_that_the_node_ne
     assert node2.topics() == [("config", "pair"), ("config", "configuration")]
 
 
-@pytest.mark.parametrize("unknown", [("handmade",), ("handmade", "conffile")], ids=["0.3", "0.2"])
-def test_node_reports_the_guests_it_lacks_even_if_its_peer_has_an_older_release(
-        tmp_path: Path, unknown: tuple[str, ...]) -> None:
+def test_node_reports_the_guests_it_lacks_before_its_peer_has_listed_its_files(tmp_path: Path) -> None:
     _, node2 = make_pair(tmp_path)
-    for folder in unknown:
+    for folder in ("handmade", "conffile"):
         shutil.rmtree(node2.run / "peer/local" / folder, ignore_errors=True)
     assert node2.problems() == [f"{LINE}; type on node1 [resource]", "    kc-configure"]
 

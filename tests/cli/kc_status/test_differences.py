@@ -61,18 +61,10 @@ def test_backup_store_that_only_one_node_reaches_is_reported(pair: MachinePair) 
 def test_status_reports_that_one_node_lacks_a_ups_but_not_right_after_a_boot(
         pair: MachinePair, has: str, lacks: str) -> None:
     getattr(pair, has).facts({"local/ups": "mains"})
-    pair.two.facts({"local/version": "0.3"})
     assert pair.problems("unlike") == []
     os.utime(pair.one.run / "peer/boot", (0, 0))
     [(text, _)] = pair.problems("unlike")
     assert text.startswith(f"{lacks} has no UPS")
-
-
-def test_settings_that_an_older_peer_does_not_publish_are_not_reported_as_different(pair: MachinePair) -> None:
-    pair.one.facts({"local/ups": "mains", "peer/local/version": "0.2"})
-    os.utime(pair.one.run / "peer/boot", (0, 0))
-    assert pair.one.call("kc-rehearse").returncode in (0, 1)
-    assert "[unlike]" not in pair.one.call("kc-status").stdout
 
 
 @pytest.mark.parametrize("change", ["zone", "mtu"])
@@ -91,12 +83,11 @@ def test_changed_time_zone_or_mtu_makes_the_periodic_check_run_kc_rehearse_again
     assert [line for line in node.called() if "kc-rehearse" in line]
 
 
-@pytest.mark.parametrize(("peers", "text"), [(VERSION, ""), ("0.1", "0.1 on node2; copy that package"),
-                                              (None, "older than 0.2 on node2; copy that package")])
+@pytest.mark.parametrize(("peers", "text"), [(VERSION, ""), ("0.10", "0.10 on node2; copy that package"), (None, "")])
 def test_different_kisscluster_versions_are_reported_an_hour_after_the_peers_boot(
         node: FakeNode, peers: str | None, text: str) -> None:
     make_healthy(node)
-    node.facts({"peer/local/version": peers} if peers else {})
+    node.facts({"peer/local/version": peers})
     assert node.call("kc-status").returncode == 0
     assert node.call("kc-check").returncode == 0
     os.utime(node.run / "peer/boot", (0, time.time() - 3601))

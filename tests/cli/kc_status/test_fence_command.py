@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from kisscluster import VERSION
 from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.fencing import configure, silence_peer
 from tests.cli.node import FakeNode
@@ -22,14 +21,11 @@ def test_status_reports_a_fence_command_on_only_one_node(node: FakeNode, own: bo
 
 @pytest.mark.parametrize(("fence", "timeout", "asked"), [("true", None, True), ("true", 0, False), ("true", 30, False),
                                                       ("", None, False)])
-def test_status_reports_a_missing_fence_timeout_unless_the_peer_is_too_old_for_that_setting(
+def test_status_reports_a_missing_fence_timeout(
         node: FakeNode, fence: str, timeout: float | None, asked: bool) -> None:
-    """A peer that reports no version is too old for that key, and would refuse its whole file."""
     configure(node, fence, timeout)
-    for version, known in ((None, False), (VERSION, True)):
-        node.facts({"peer/local/version": version})
-        shown = json.loads(node.call("kc-status", "--json").stdout)
-        assert any("no line fence_timeout" in item["text"] for item in shown["problems"]) is (asked and known)
+    shown = json.loads(node.call("kc-status", "--json").stdout)
+    assert any("no line fence_timeout" in item["text"] for item in shown["problems"]) is asked
 
 
 @pytest.mark.parametrize(("timeout", "mentioned"), [(30, True), (0, False)])

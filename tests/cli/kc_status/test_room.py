@@ -44,12 +44,11 @@ def test_status_names_the_node_with_too_little_memory_and_the_guest_that_would_s
 
 
 @pytest.mark.parametrize("line", [None, "", "many", "-5 0", "0 0"])
-def test_accept_overcommit_is_offered_with_a_version_hint_if_the_peer_may_be_older(
-        node: FakeNode, line: str | None) -> None:
+def test_shortage_is_reported_while_the_peers_memory_is_unknown(node: FakeNode, line: str | None) -> None:
     set_up_site(node, 64 * GIB, None, ("node1", 40 * GIB, 50), ("node2", 40 * GIB, 50))
     node.facts({"peer/local/memory": line})
     (text,) = memory_problems(node)
-    assert text.startswith("node1 ") and text.endswith("once both have version 0.4 or later")
+    assert text.startswith("node1 ") and text.endswith("in kisscluster.conf on both nodes")
 
 
 def test_page_table_overhead_causes_a_memory_warning_but_a_failover_still_starts_all_guests(node: FakeNode) -> None:

@@ -150,7 +150,6 @@ def comparable(shell: Shell) -> None:
     peer_accepts_commands(shell)
     log.touch()
     shell.variables["KC_KMSG"] = str(log)
-    node.facts({"peer/local/version": "0.5"})
     node.answer("drbdadm", "--", f"echo '6,1,1,-;drbd web1/0 drbd11: Online verify done (total 1 sec)' >> {log}")
 
 

@@ -51,7 +51,7 @@ CASES = [
     Case("kc-doctor", "ssh", [s.doctor], out="ok\n"),
     Case("kc-doctor", "restarted", [s.doctor]),
     Case("kc-doctor", "restarted", [s.doctor, s.fact("local/unmovable/web1", "it has a USB device")], 1),
-    Case("kc-drill", "-n", [s.fact("peer/local/drills")], out="The drill will:.*migrate web1.*"),
+    Case("kc-drill", "-n", out="The drill will:.*migrate web1.*"),
     Case("kc-drill", "--wait", [s.fact("drill.outcome", "0 it passed")], out="passed=yes .*"),
     Case("kc-drill", "--wait", [s.fact("drill.outcome", "0 it passed"), s.fails("ssh", "node2", 107)], 107, ""),
     Case("kc-failover", "--dry-run", [s.peer_dead], 0, ".*kc-vm@web2.*", "start web2: it belongs here", NONE),

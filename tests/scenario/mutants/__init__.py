@@ -158,7 +158,7 @@ MUTANTS = [
     Mutant("06-give-up-what-the-peer-cannot-take", "a guest is given up in any state of its copies", {
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: node.alive)}),
     Mutant("06-migrate-to-a-failed-disk", "any connected peer counts as a good copy", {
-        "cluster.decide.safety_rules.peer_has_good_copy": becomes(lambda node, vm: vm.connected),
+        "cluster.decide.safety_rules.peer_has_good_copy": becomes(lambda vm: vm.connected),
         "cluster.decide.promote.verdict": becomes(lambda node, vm: verdict_for_tools(node, vm)),
         "cluster.commands.kc_vm_start.disk_refusal": answers(lambda right, *_: "" if right == NO_GOOD_COPY else right),
         "cluster.decide.migration.protocol.can_receive": becomes(lambda vm: vm.connected)}),

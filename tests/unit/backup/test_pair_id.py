@@ -13,9 +13,9 @@ from tests.cli.node import DEAD, HEALTHY
 from tests.unit.files_node import FilesNode
 
 
-@pytest.mark.parametrize("file", ["etc/vm/db.conf", "lib/past/backup/old", "lib/pair.saved", "run/peer/local/version"])
+@pytest.mark.parametrize("file", ["etc/vm/db.conf", "lib/past/backup/old", "lib/pair.saved"])
 def test_upgraded_pair_keeps_the_identifier_of_its_labels_when_its_secret_changes(node1: FilesNode, file: str) -> None:
-    node1.put(file, "0.5")
+    node1.put(file, "")
     secret, released = Path(node1.local.config.secret), f"demo.{hashlib.sha256(b'backup first').hexdigest()[:8]}"
     secret.write_text("first\n")
     store_pair_id(node1.call, node1.local)

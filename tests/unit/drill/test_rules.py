@@ -24,12 +24,12 @@ def refusal(now: Situation, **when: bool) -> str:
 
 @pytest.mark.parametrize(("change", "status", "reason"), [
     ({"node": node(missing=True)}, 69, "not installed"),
-    ({"peer_drills": False}, 69, "release without kc-drill"),
+    ({"node": node(peer_version="0.9")}, 69, "install 0.10 on the peer"),
     ({"vms": []}, 69, "no guest"),
     ({"node": node(me_fence=True)}, 69, "set power_on"),
     ({"foreign": ("nfs",)}, 69, "no guest: nfs"),
     ({"node": node(stale="kc-heartbeat is not running")}, 107, "kc-heartbeat is not running"),
-    ({"node": node(DEAD), "peer_drills": False}, 107, "the peer is silent"),
+    ({"node": node(DEAD)}, 107, "the peer is silent"),
     ({"node": node(Links(storage=False))}, 107, "the storage link is down"),
     ({"node": node(Links(ping=False))}, 107, "the ping address does not answer"),
     ({"node": node(maintenance=True)}, 107, "maintenance"),

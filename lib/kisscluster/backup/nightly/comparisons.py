@@ -37,7 +37,7 @@ def due_at(local: LocalNode, name: str) -> int:
 
 
 def last_compared(local: LocalNode, name: str) -> int:
-    """A peer with 0.4 records only the result. That may also come from a repair, or cover only a part."""
+    """A record of 0.4 has only the result. That may also come from a repair, or cover only a part."""
     if whole := last_success(local, Past.COMPARE_WHOLE, name):
         return whole
     return 0 if progress(local, name) else last_success(local, Past.COMPARE, name)

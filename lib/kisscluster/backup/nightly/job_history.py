@@ -118,7 +118,7 @@ def sync(call: Call, local: LocalNode) -> bool:
         return False
     end = clock.monotonic() + min(EXCHANGE_TIMEOUT, call.timeout)
     answer = ask_peer(local, EXCHANGE, end, _lines(mine))
-    if answer.status:  # also if the peer runs an older release
+    if answer.status:
         return False
     _merge(call, local, mine, parse(local, answer.stdout))
     return True

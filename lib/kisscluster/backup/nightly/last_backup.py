@@ -61,7 +61,7 @@ def identity_mark(identity: str) -> str:
 
 def by_name(local: LocalNode, name: str) -> Last | None:
     made, details = (job_history.read(local, kind, name) for kind in (Past.BACKUP, Past.BACKUP_DETAILS))
-    if made and details and details.when >= made.when:  # an older release writes only the first record
+    if made and details and details.when >= made.when:  # 0.4 has written only the first record
         with suppress(ValueError):
             backup, serial, pair, guest, stop, *others = details.text.split()
             earlier = tuple((one, int(end)) for one, end in (word.split(":") for word in reversed(others)))

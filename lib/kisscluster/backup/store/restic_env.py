@@ -98,7 +98,7 @@ def read(file: str, given: Mapping[str, str]) -> dict[str, str]:
 
 
 def ambiguous_lines(file: str) -> list[int]:
-    """The lines that release 0.5 reads otherwise, because it follows a shell."""
+    """The lines that a shell reads otherwise. A file from release 0.5 may rely on that."""
     return [setting.line for setting in _settings(file) if not setting.is_quoted and FOR_A_SHELL.search(setting.text)]
 
 

@@ -44,7 +44,7 @@ class CompareRecord:
         if not place or not self.call.options.nightly:
             return None
         if self.result and self.result.text != EQUAL and self.result.when > place.when:
-            return None  # the place does not count that difference: a peer with 0.4 may have found it
+            return None  # the place does not count that difference
         return Progress.parse(place.text)
 
     def add_new(self, part: Portion, copied: int) -> None:

@@ -240,9 +240,6 @@ def lock_pair(call: Call, local: LocalNode, name: str) -> None:
 def run(call: Call, local: LocalNode, vm: Vm) -> int:
     if (node := facts_of(local, vm)[0]).missing:
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: {node.why_unheard}")
-    if not local.run.has(Run.VERSION.peer):
-        # a release 1 heartbeat treats copies under comparison as unequal, which would block a failover
-        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: upgrade {local.config.peer.name} first")
     comparison = Comparison(call, local, vm)
     if why := comparison.refusal_for_now():
         raise Failure(Exit.AGAIN, f"{vm.name}: not compared: {why}")

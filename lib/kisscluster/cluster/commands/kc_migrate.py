@@ -1,7 +1,6 @@
 """kc-migrate: live-migrate a guest to the peer. The two sides coordinate through the heartbeat."""
 
 import argparse
-from itertools import pairwise
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
@@ -57,8 +56,8 @@ def move_to(migration: Migration, destination: str) -> int:
     node, facts, is_inbound = migration.node, migration.facts, destination == config.me.name
     source, target = (facts.peer, facts.me) if is_inbound else (facts.me, facts.peer)
     is_only_here = is_inbound and target.running and not (source.running or facts.moving)
-    if node.stale or not (node.alive or is_only_here):
-        raise Failure(Exit.AGAIN, f"{name}: {node.stale or node.why_unheard}")
+    if node.stale or node.unsupported or not (node.alive or is_only_here):
+        raise Failure(Exit.AGAIN, f"{name}: {node.stale or node.unsupported or node.why_unheard}")
     if source.outgoing in (SENDING, LEFT):  # only without the wait
         call.log(f"{name}: it is already migrating to {destination}")
         return Exit.OK
@@ -72,7 +71,7 @@ def move_to(migration: Migration, destination: str) -> int:
             call.answer(vm=name, running=destination)
         return Exit.OK
     if is_inbound and source.running and not names_local_path(call):
-        return forwarding.continue_on_peer(call, migration.local, words_for_sender(migration))
+        return forwarding.continue_on_peer(call, migration.local, call.words_for_peer())
     return request_and_follow(migration)
 
 
@@ -86,14 +85,6 @@ def await_other_migration(migration: Migration) -> None:
         migration.refresh()
         if not migration.facts.moving:
             migration.refresh()  # the files were read one by one, and some may be from before its end
-
-
-def words_for_sender(migration: Migration) -> list[str]:
-    """Even without --to, the peer can only send the guest here."""
-    words = migration.call.words_for_peer()
-    if not migration.node.peer_before_0_9:
-        return words
-    return [word for before, word in pairwise(["", *words]) if "--to" not in (before, word.partition("=")[0])]
 
 
 def request_and_follow(migration: Migration) -> int:

@@ -23,7 +23,7 @@ def refusals(log: str, name: str, minors: list[int]) -> list[tuple[str, str] | N
 def needed(connections: list[tuple[str, str] | None]) -> bool | None:
     """Must this node turn checksums on or off in order to connect? None: neither.
 
-    The node that has them yields first, or both would change at once. A peer before 0.5 never yields.
+    The node that has them yields first, or both would change at once. If it does not, the other one follows.
     """
     if connections[-1:] == [(ALGORITHM, "")]:
         return False

@@ -1,7 +1,10 @@
 """The facts from which every decision is made. observe/ reads them."""
 
+import re
 from typing import NamedTuple
 
+from kisscluster import OLDEST_PEER
+from kisscluster.base.decision_reasons import UNSUPPORTED
 from kisscluster.cluster.decide.drbd_state import Drbd
 
 # A node's LAN: up for `settle` seconds, up for less, down for a moment, down for longer
@@ -30,6 +33,11 @@ DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have t
 def is_stranded(lan: str, other: str) -> bool:
     """A node has no LAN, and the other node has one."""
     return lan == GONE and other in (STEADY, NEW)
+
+
+def version_key(version: str) -> list[int]:
+    """As text, 0.10 would sort before 0.9."""
+    return [int(number) for number in re.findall(r"[0-9]+", version)]
 
 
 class Links(NamedTuple):
@@ -120,7 +128,7 @@ class NodeFacts(NamedTuple):
     lost_alone: bool = False  # our LAN is `lost`, not yet `gone`, and the peer confirms that the switch works
     on_battery: bool = False  # this node
     live_failback: bool = False  # `failback` is `migrate`, whether or not a failback is due
-    peer_before_0_9: bool = False
+    peer_version: str = ""  # as last heard
 
     @property
     def alive(self) -> bool:
@@ -146,6 +154,13 @@ class NodeFacts(NamedTuple):
             return False
         needs_proof = self.fence and not self.unreachable
         return self.proven or (self.silent_machine and not needs_proof)
+
+    @property
+    def unsupported(self) -> str:
+        """The refusal beside a living peer that is too old, or "". A dead one holds nothing up."""
+        is_too_old = self.peer_version and version_key(self.peer_version) < version_key(OLDEST_PEER)
+        lives = self.alive or (self.links.trace and not self.dead)
+        return UNSUPPORTED.format(version=self.peer_version, oldest=OLDEST_PEER) if is_too_old and lives else ""
 
     @property
     def conflict(self) -> bool:

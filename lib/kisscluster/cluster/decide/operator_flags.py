@@ -6,7 +6,7 @@ The flag `unfinished` has the same form; the node and the command that overwrite
 from typing import NamedTuple
 
 VALUES = {"": True, "yes": True, "on": True, "no": False, "off": False}
-NOT_BEGUN = " # not begun"  # after such a command until its first write; older releases show it as a shell comment
+NOT_BEGUN = " # not begun"  # after such a command until its first write; a shell comment, so the command stays valid
 
 
 class Flag(NamedTuple):

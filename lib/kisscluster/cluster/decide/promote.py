@@ -90,7 +90,7 @@ def may_promote(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def describe_gap(links: Links) -> str:
-    """Why this node cannot know whether the peer continued alone. An older kc-heartbeat names no cause."""
+    """Why this node cannot know whether the peer continued alone. A gap may have no cause."""
     length = f" for {links.gap_seconds:.1f} s" if links.gap_seconds else ""
     if links.gap == START:
         return "this node or its kc-heartbeat has started, and has not heard the peer's state since"

@@ -65,6 +65,8 @@ def decide(facts: NodeFacts) -> Decision:
     if not (facts.alive or links.ping or facts.proven):
         why = reasons.PINGS_LOST if links.unbroken and links.lan in (STEADY, NEW) else reasons.ALONE
         return Decision(Share.HOLD, why, "peer:alone", quorum=False)
+    if facts.unsupported:
+        return Decision(Share.HOLD, facts.unsupported, "unsupported:peer")
     if not facts.alive:
         return _peer_silent(facts)
     return _peer_alive(facts)

@@ -18,7 +18,7 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     if lan_may_return and vm.me.snapshot:
         return False
     peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
-    return peer_has_good_copy(node, vm) and peer_can_run_it and not stays_for_network(node, vm)
+    return peer_has_good_copy(vm) and peer_can_run_it and not stays_for_network(node, vm)
 
 
 def has_obsolete_ahead(node: NodeFacts, vm: VmFacts) -> bool:
@@ -26,21 +26,21 @@ def has_obsolete_ahead(node: NodeFacts, vm: VmFacts) -> bool:
     return vm.me.ahead and vm.me.same and not node.me.unable
 
 
-def peer_has_only_copy(node: NodeFacts, vm: VmFacts) -> bool:
-    """The guest's disk has failed here, and it can migrate to the peer's copy. An older peer would not take it."""
-    return vm.me.drbd is not None and vm.me.drbd.uses_peers_copy and not (vm.me.ahead or node.peer_before_0_9)
+def peer_has_only_copy(vm: VmFacts) -> bool:
+    """The guest's disk has failed here, and it can migrate to the peer's copy."""
+    return vm.me.drbd is not None and vm.me.drbd.uses_peers_copy and not vm.me.ahead
 
 
-def peer_has_good_copy(node: NodeFacts, vm: VmFacts) -> bool:
-    return vm.me.same or peer_has_only_copy(node, vm)
+def peer_has_good_copy(vm: VmFacts) -> bool:
+    return vm.me.same or peer_has_only_copy(vm)
 
 
-def is_held_by_failed_disk(node: NodeFacts, vm: VmFacts) -> bool:
+def is_held_by_failed_disk(vm: VmFacts) -> bool:
     """The guest cannot migrate until a person has repaired a disk."""
     drbd = vm.me.drbd
     if drbd is None:
         return False
-    peer_cannot_help = node.peer_before_0_9 or drbd.peer_disk in ("Inconsistent", "Outdated")
+    peer_cannot_help = drbd.peer_disk in ("Inconsistent", "Outdated")
     return drbd.peer_disk in FAILED_DISK or (drbd.disk in FAILED_DISK and peer_cannot_help)
 
 

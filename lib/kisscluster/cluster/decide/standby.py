@@ -24,9 +24,11 @@ def lasting_obstacle(node: NodeFacts, vm: VmFacts, flags: StandbyFlags) -> str:
         return "the standby is suspended, because the peer keeps failing"
     if node.maintenance:
         return "maintenance is on"
+    if node.unsupported:
+        return node.unsupported
     was_typed_there = flags.peers.yes and not flags.peers.text  # kc-power ends its own standby
     if node.alive and was_typed_there and not node.peer.needed:
         return "the peer is in standby too"
     if vm.split_brain and not vm.connected:
         return "both copies of its disks were written to"
-    return "one copy of its disks has failed" if is_held_by_failed_disk(node, vm) else ""
+    return "one copy of its disks has failed" if is_held_by_failed_disk(vm) else ""

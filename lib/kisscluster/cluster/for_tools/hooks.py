@@ -46,7 +46,7 @@ def end_backup_and_snapshot(call: Call, name: str) -> str:
     from kisscluster.cluster.for_tools.thaw import PAUSED
     from kisscluster.hypervisor import agent, block_filters, qemu
 
-    if call.run.has(Run.FREEZING / name):  # the peer takes the freeze over, unless it has an older release
+    if call.run.has(Run.FREEZING / name):  # the peer would thaw it too, but later
         with suppress(Failure):
             agent.thaw(qemu.folder(call.run.root, name), THAW_TIMEOUT)
     try:

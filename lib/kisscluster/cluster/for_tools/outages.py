@@ -65,7 +65,7 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[s
 
 
 def _peer_lacks_memory(local: LocalNode, vm: Vm, vms: Mapping[str, Vm]) -> str:
-    """Heartbeats do not carry the peer's reason. A peer before 0.4 does not report its memory either."""
+    """Heartbeats do not carry the peer's reason. Its memory is unknown until its first rehearsal."""
     (total,) = numbers(local.run.read(Run.MEMORY.peer), 1)
     if not total:
         return ""

@@ -63,7 +63,7 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
         return [_unfit(node.peer, PEER) if decision.kind == Share.ALL else _unfit(node.me, ME, effect)]
     if decision.fence and node.peer.leaving:  # a guest that waits for the proof has its own line
         return [problem("peer:away")]
-    there = PEER if decision.alarm == "peer:silent" else ""
+    there = PEER if decision.alarm in ("peer:silent", "unsupported:peer") else ""
     advice = "it stays off until you bring it back" if node.proven else "switch it on: it comes back by itself"
     return [problem(decision.alarm, there=there, reason=decision.reason, advice=advice)] if decision.alarm else []
 
@@ -174,6 +174,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = "this node can start nothing now"
     if node.me.leaving and not node.alive:
         pending = LEAVING
+    if node.unsupported:
+        pending = "nothing is started until the peer is upgraded"
     if not node.links.member:
         pending = DUPLICATE
     if problem("split:disputed", vm.name) in _copies(node, vm):

@@ -19,7 +19,7 @@ class Terms(NamedTuple):
 
     interval: float
     deadtime: float
-    peer_interval: float  # 0 for a release before 0.7, which continues without having won
+    peer_interval: float
     peer_deadtime: float
 
     @property
@@ -29,7 +29,7 @@ class Terms(NamedTuple):
     @property
     def step(self) -> float:
         """The time between two pings in a contest. It is the same on both nodes."""
-        return min(self.interval, self.peer_interval or inf, self.shorter_deadtime / PINGS_PER_DEADTIME)
+        return min(self.interval, self.peer_interval, self.shorter_deadtime / PINGS_PER_DEADTIME)
 
     @property
     def jitter(self) -> float:
@@ -38,8 +38,6 @@ class Terms(NamedTuple):
     @property
     def max_gap(self) -> float:
         """The peer's run may begin one interval before our gap."""
-        if not self.peer_interval:
-            return self.shorter_deadtime / 2
         return self.shorter_deadtime - self.interval
 
     @property
@@ -113,7 +111,7 @@ class Contest:
             return  # too early for any result, as always on an idle node
         lost = sum(max(0.0, gap - terms.step) for gap in _gaps(self.runs, now))
         self.doubts |= max(_gaps(self.solid_runs, now)) > terms.max_gap or lost > terms.max_lost
-        if self.doubts or not terms.peer_interval:
+        if self.doubts:
             del self.runs[:-1]
             return
         runs = [max(0.0, last - max(first, self.heard)) for first, last in self.runs]
@@ -131,7 +129,7 @@ class Contest:
     @property
     def is_open(self) -> bool:
         """Either node can still win."""
-        return bool(self.terms.peer_interval) and not (self.won or self.doubts)
+        return not (self.won or self.doubts)
 
     @property
     def unbroken(self) -> bool:

@@ -27,7 +27,7 @@ from kisscluster.cluster.heartbeat.exchange_facts import FactExchange, copy_of
 from kisscluster.cluster.heartbeat.liveness import FRAMES, Liveness, Times
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
 from kisscluster.cluster.heartbeat.ping import Pinger
-from kisscluster.cluster.heartbeat.protocol import Payload, about
+from kisscluster.cluster.heartbeat.protocol import OLD_MAGIC, Payload, about, is_signed
 from kisscluster.cluster.heartbeat.sockets import REAL, System
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import failover_stalled, notify_stalled, tick_stalled
@@ -226,7 +226,7 @@ class Daemon:
             except OSError:
                 continue
             if not path:
-                continue  # for another pair, which broadcasts while one of its nodes is off
+                continue  # of protocol 1, or for another pair, which broadcasts while one of its nodes is off
             news |= self.liveness.receive(clock.boottime(), path, message, sender)
         return news
 
@@ -234,6 +234,9 @@ class Daemon:
         datagram, sender = self.sockets[network].recvfrom(65535)
         message = self.system.unseal(self.key, datagram) if sender == self.peers[network] else None
         if message is None and sender == self.peers[network]:
+            if is_signed(self.key, datagram, OLD_MAGIC):
+                self.liveness.unreadable += 1
+                return "", None, b""
             self.liveness.strange = clock.boottime()
         return network, message, b""
 
@@ -262,8 +265,6 @@ class Daemon:
                 self.frames.send(network, self.system.seal(self.key, message), broadcast)
             except OSError as error:
                 self._log(f"{path}: cannot send: {error.strerror}")
-            except ValueError as error:
-                self._log("too many facts to send to the peer", f": {error}")
 
     def _facts_to_send(self, now: float) -> dict[str, str]:
         """The facts to send. A node that cannot write to /run reports a lost LAN, so it is given no guest."""
@@ -284,7 +285,7 @@ class Daemon:
         if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME:
             fresh[Run.AGE] = f"{age:.1f}"
         lasting: dict[str, str] = {Run.LAN: lan, Run.DEADTIME: f"{self.config.deadtime:g}", Run.VERSION: VERSION}
-        lasting |= {Run.INTERVAL: f"{self.config.interval:g}", Run.HAS_DRILL: ""}
+        lasting |= {Run.INTERVAL: f"{self.config.interval:g}", Run.HAS_DRILL: ""}  # 0.10 needs the latter for a drill
         if Run.SENT_NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
         if self._switch_works():

@@ -85,7 +85,7 @@ class FactExchange:
             facts[Run.DECISION] = decision[:200]
         facts |= self.marks
         ahead = [vm for vm in self._vms(facts, liveness) if self.state.has(Var.AHEAD / vm)]
-        # An older peer ignores the value, but would drop a heartbeat with a new kind of fact
+        # The marker `takeover` travels as the value, because 0.10 would drop a heartbeat with a new kind of fact
         facts |= {Var.AHEAD / vm: TAKEOVER if self.state.has(Var.TAKEOVER / vm) else "" for vm in ahead}
         old = self.facts
         self.facts = {name: value for name, value in facts.items() if old.get(name) == value or is_fact(name, value)}
@@ -176,6 +176,8 @@ class FactExchange:
             wanted[Run.PEER_DUPLICATES] = others
         if gaps := str(liveness.gaps):
             wanted[Run.GAPS] = gaps
+        if version := liveness.peer_version:
+            wanted[Run.VERSION.peer] = version
         if liveness.peer_boot:
             wanted[Run.PEER_BOOT] = liveness.peer_boot
         # Order matters: a concurrent reader must never see the peer's disk state without the markers that came with it.

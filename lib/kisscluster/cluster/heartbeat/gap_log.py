@@ -78,8 +78,7 @@ class GapLog:
         if length > terms.max_gap + terms.step / 2:  # slow pings make a gap seem longer than a contest would
             cause = _cause(span, self.stalled)
             self.times[cause] += 1
-            needed = length + terms.interval if terms.peer_interval else 2 * length
-            self.deadtimes[cause].append(ceil(needed + RESERVE))
+            self.deadtimes[cause].append(ceil(length + terms.interval + RESERVE))
             self.missed = 0.0
 
     def doubt(self) -> tuple[str, float]:

@@ -3,7 +3,7 @@
 import math
 import re
 from bisect import bisect_right
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from kisscluster.base.state_names import Run, Var
@@ -15,7 +15,6 @@ from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Ident
 from kisscluster.cluster.heartbeat.peer_nic import FIRMWARE_TIME
 from kisscluster.cluster.heartbeat.protocol import END, Facts, Payload, about, slices
 from kisscluster.cluster.heartbeat.switch_witness import SwitchWitness
-from kisscluster.cluster.observe import protocol_v1
 
 FRAMES = {network: f"{network}/frames" for network in NETWORKS}  # path names for raw Ethernet
 TIMELESS = (Run.LOCAL.prefix, Run.DECISION)  # peer facts that stay valid when something changes here
@@ -25,6 +24,8 @@ TIMESTAMP = re.compile(r"\d{1,10}\.\d{3}")
 MAX_PEER_FACTS = 20000  # several times what 500 guests need
 FORWARDING_DELAY = 60.0  # seconds for which a switch port may forward nothing after the link comes up
 DRBD_OUTLASTS = 3.0  # seconds by which DRBD's connection may outlast a dead peer's last heartbeat
+MAX_UNREADABLE = 8  # 0.10 adds two datagrams of protocol 1 to each heartbeat while it does not hear us
+UNVERSIONED = "0.1"  # the release that reports no version
 NEVER = -math.inf
 
 
@@ -74,8 +75,7 @@ class Liveness:
         self.floor = 1  # echoes below this seq are too old to count
         self.paths = {path: Path() for path in (*NETWORKS, *FRAMES.values())}
         self.peer_boot = ""
-        self.peer_release = 0  # protocol version; 0 if unknown
-        self.v1_peer = protocol_v1.Peer(times.deadtime + 2 * times.interval)
+        self.unreadable = 0  # datagrams of protocol 1 in a row; no sign of life, as they may be replayed
         self.reported: Facts = {}  # the peer's latest facts
         self.reports = [Report("", -1, -1)]
         self.since: dict[str, int] = {}  # guest: the lowest seq that a valid report about it must echo
@@ -103,6 +103,8 @@ class Liveness:
 
     def receive(self, now: float, network: str, payload: Payload | None, sender: bytes = b"") -> bool:
         """Process a datagram (None: not authentic) from the MAC `sender`. True if the peer's facts may have changed."""
+        if payload is not None:
+            self.unreadable = 0
         if payload is None or (payload.cluster, payload.node, payload.network) != (self.cluster, self.peer, network):
             self.dropped += 1
             return False
@@ -126,8 +128,6 @@ class Liveness:
         network = network.partition("/")[0]
         if sender:
             self.identity.sources[network] = sender
-        if payload.release == 1:
-            payload = replace(payload, facts=self.v1_peer.translate(now, payload.facts))
         if payload.first == "":  # this slice has the facts about the node itself
             path.voice = NEVER if payload.facts.get(Run.LAN) in (LOST, GONE) else now
         if path.voice == now or echo in self.sent:
@@ -144,6 +144,13 @@ class Liveness:
         if echo >= path.mutual:  # the peer may have ignored an earlier datagram, and kept its win
             self._record_contact(now, path.echoed)
         return changed
+
+    @property
+    def peer_version(self) -> str:
+        """Empty until the peer's facts about itself have arrived. Only the first 0.1 sends protocol 1 alone."""
+        if self.unreadable > MAX_UNREADABLE:
+            return UNVERSIONED
+        return self.reported.get(Run.VERSION, UNVERSIONED if Run.LAN in self.reported else "")
 
     def _is_peer(self, now: float, payload: Payload, sender: bytes) -> bool:
         """Does this new boot id belong to the peer, and not to another machine with its name?"""
@@ -173,10 +180,7 @@ class Liveness:
         if payload.boot != self.peer_boot:
             self.identity.retire(self.peer_boot, payload.boot, self.seq)
             self.left = Run.LEAVING in self.reported
-            self.peer_boot, self.peer_release, self.reports = payload.boot, 0, [Report("", -1, -1)]
-        self.peer_release = max(self.peer_release, payload.release)
-        if protocol_v1.ABSENT_FACT in payload.facts:  # a later release, which only uses protocol 1 for now
-            self.peer_release = max(self.peer_release, 2)
+            self.peer_boot, self.reports = payload.boot, [Report("", -1, -1)]
         replaced = [
             self._report_for(payload.first),
             *(report for report in self.reports if payload.first < report.first < payload.end),
@@ -266,6 +270,8 @@ class Liveness:
         only_drbd_passes = self.drbd_connected and not self.answers(now)
         if only_drbd_passes and now - self.contest.contact > DRBD_OUTLASTS + 2 * self.times.interval:
             self.contest.hear(now)
+        # An unsupported peer that reports no interval takes over without a contest, so it may always have won
+        self.contest.doubts |= Run.INTERVAL not in self.reported
         self.contest.judge(now)
         self.gaps.loop(now)
 
@@ -283,10 +289,11 @@ class Liveness:
     def _terms(self) -> Terms:
         def setting(name: str, default: float) -> float:
             text = self.reported.get(name, "")
-            return float(text) if NUMBER.fullmatch(text) else default
+            return float(text) if NUMBER.fullmatch(text) and float(text) else default
 
         mine = self.times
-        return Terms(mine.interval, mine.deadtime, setting(Run.INTERVAL, 0.0), setting(Run.DEADTIME, mine.deadtime))
+        peers = setting(Run.INTERVAL, mine.interval), setting(Run.DEADTIME, mine.deadtime)
+        return Terms(mine.interval, mine.deadtime, *peers)
 
     @property
     def unbroken(self) -> bool:
@@ -422,20 +429,16 @@ class Liveness:
             news = {about(name) for name, _ in set(facts.items()) ^ set(self.announced.items())}
             self.slices = sorted(slices(facts), key=lambda part: not any(part[0] <= name < part[1] for name in news))
             self.announced = dict(facts)
-        release = self.peer_release if self.alive(now) else 0  # a returning peer may run another release
-        paths = list(self.paths) if release != 1 else list(FRAMES.values())
-        out = [self._payload(now, path, part) for part in self.slices for path in paths]
+        out = [self._payload(now, path, part) for part in self.slices for path in self.paths]
         if self.identity.others or not self.member(now):  # machines with the same name must detect each other
             lan = {name: value for name, value in facts.items() if name == Run.LAN}
             out += [self._payload(now, path, ("", "", lan)) for path in FRAMES.values()]
-        if release < 2:
-            out += [self._payload(now, network, ("", END, facts), 1) for network in NETWORKS]
         return out
 
-    def _payload(self, now: float, network: str, part: tuple[str, str, Facts], release: int = 2) -> Payload:
+    def _payload(self, now: float, network: str, part: tuple[str, str, Facts]) -> Payload:
         self.seq += 1
         self.sent[self.seq] = now
         first, end, facts = part
         # A non-member must not report what it hears on the LAN: that would make a real node doubt its membership.
         heard = dict(self.paths[network].seen) if network.startswith("storage") or self.member(now) else {}
-        return Payload(self.cluster, self.me, network, self.boot, self.seq, heard, facts, first, end, release)
+        return Payload(self.cluster, self.me, network, self.boot, self.seq, heard, facts, first, end)

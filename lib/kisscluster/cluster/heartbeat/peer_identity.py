@@ -156,9 +156,9 @@ class Identity:
     def duplicates(self, now: float) -> str:
         """Describe the other machines for the administrator, or return ""."""
         self.others = {name: heard for name, heard in self.others.items() if now - heard[1] < DUPLICATE_EXPIRY}
-        framed = {node for node, sender in self.others if sender}  # only protocol 1 sends no frames
+        framed = {node for node, sender in self.others if sender}  # UDP shows no MAC
         named = ", ".join(
-            f"{sender.hex(':') or 'one with version 0.1'} as {node} on the {NETWORK_NAMES[network]}"
+            f"{sender.hex(':') or 'one whose frames do not arrive'} as {node} on the {NETWORK_NAMES[network]}"
             for (node, sender), (first, last, network) in sorted(self.others.items())
             if last - first >= self.deadtime and (sender or node not in framed)
         )

@@ -2,6 +2,9 @@
 
 A node sends its facts in slices that each fit into one Ethernet frame. A slice is self-contained: it has all facts
 about the guest names from `first` up to, but excluding, `end`. Facts about the node itself use the name "".
+
+A node skips the fields and facts that it does not know. Release 0.10 drops such a heartbeat, so add none while it is
+supported.
 """
 
 import hmac
@@ -14,9 +17,8 @@ from typing import Any
 
 from kisscluster.base.state import VM_NAME
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.observe import protocol_v1
 
-MAGIC = b"KCH2"
+MAGIC, OLD_MAGIC = b"KCH2", b"KCH1"
 DIGEST = 32
 FRAME = 1400  # bytes per heartbeat; leaves room for IP, UDP and a VLAN tag in an MTU of 1500
 MAX_COMPRESSED = 800  # bytes of compressed facts; the rest suffices for the longest possible header
@@ -47,7 +49,6 @@ class Payload:
     facts: Facts
     first: str = ""
     end: str = END
-    release: int = 2
 
 
 def about(fact: str) -> str:
@@ -79,31 +80,27 @@ def _compress(text: str) -> bytes:
 
 
 def seal(key: bytes, payload: Payload) -> bytes:
-    """Encode and sign a datagram. Raises ValueError if it is too large for a peer with protocol 1."""
+    """Encode and sign a datagram."""
     fields = dict(payload.__dict__)
-    release, facts = fields.pop("release"), fields.pop("facts")
-    if release == 1:
-        del fields["first"], fields["end"]
-        magic, body = protocol_v1.MAGIC, protocol_v1.packed(fields, facts)
-    else:
-        text = json.dumps(facts, separators=(",", ":"))
-        magic, body = MAGIC, json.dumps(fields, separators=(",", ":")).encode("ascii") + b"\n" + _compress(text)
-    return magic + hmac.digest(key, magic + body, "sha256") + body
+    text = json.dumps(fields.pop("facts"), separators=(",", ":"))
+    body = json.dumps(fields, separators=(",", ":")).encode("ascii") + b"\n" + _compress(text)
+    return MAGIC + hmac.digest(key, MAGIC + body, "sha256") + body
+
+
+def is_signed(key: bytes, datagram: bytes, magic: bytes) -> bool:
+    mac, body = datagram[4 : 4 + DIGEST], datagram[4 + DIGEST :]
+    return datagram.startswith(magic) and hmac.compare_digest(mac, hmac.digest(key, magic + body, "sha256"))
 
 
 def unseal(key: bytes, datagram: bytes) -> Payload | None:
     """Return the payload if the datagram is authentic and well-formed. Nothing is parsed before the HMAC check."""
-    magic, mac, body = datagram[:4], datagram[4 : 4 + DIGEST], datagram[4 + DIGEST :]
-    known = magic in (MAGIC, protocol_v1.MAGIC)
-    if not known or not hmac.compare_digest(mac, hmac.digest(key, magic + body, "sha256")):
+    if not is_signed(key, datagram, MAGIC):
         return None
+    header, _, packed = datagram[4 + DIGEST :].partition(b"\n")
     try:
-        if magic == protocol_v1.MAGIC:
-            fields = {**json.loads(body), "first": "", "end": END, "release": 1}
-            return _validate(fields) if _are_facts(fields.get("facts")) else None
-        header, _, packed = body.partition(b"\n")
-        return _validate({**json.loads(header), "facts": _decompress(packed), "release": 2})
-    except (ValueError, TypeError, RecursionError, zlib.error):
+        fields = {**json.loads(header), "facts": _decompress(packed)}
+        return _validate({name: fields[name] for name in Payload.__annotations__})
+    except (KeyError, ValueError, TypeError, RecursionError, zlib.error):
         return None
 
 
@@ -111,15 +108,16 @@ def unseal(key: bytes, datagram: bytes) -> Payload | None:
 def _decompress(packed: bytes) -> Facts:
     """Cached, because slices repeat. Callers must not modify the result."""
     facts = json.loads(zlib.decompressobj().decompress(packed, MAX_UNCOMPRESSED))
-    if not _are_facts(facts):
+    if not isinstance(facts, dict) or len(facts) > MAX_FACTS:
         raise ValueError
-    return dict(facts)
+    known = {name: value for name, value in facts.items() if _FACT.fullmatch(name)}
+    if not all(map(is_fact, known, known.values())):  # skipping it would pass a marker such as `ahead` off as absent
+        raise ValueError
+    return known
 
 
 def _validate(fields: dict[str, Any]) -> Payload | None:
     """Check every name, type, length and count: even an authentic peer may run other software."""
-    if set(fields) != Payload.__annotations__.keys():
-        return None
     strings = [fields[name] for name in ("cluster", "node", "network", "boot", "first", "end")]
     if not all(isinstance(text, str) and len(text) <= 64 for text in strings) or not _BOOT.fullmatch(fields["boot"]):
         return None
@@ -129,10 +127,6 @@ def _validate(fields: dict[str, Any]) -> Payload | None:
     if not all(map(_is_count, [fields["seq"], *heard.values()])):
         return None
     return Payload(**fields)
-
-
-def _are_facts(facts: Any) -> bool:
-    return isinstance(facts, dict) and len(facts) <= MAX_FACTS and all(map(is_fact, facts, facts.values()))
 
 
 def _is_count(value: Any) -> bool:

@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_ahead, awaits_failover, leaves_behind, waits_for_proof
 from kisscluster.cluster.migration.scheduling import attempts, running_here, shutdown_allows
-from kisscluster.cluster.observe import kernel, protocol_v1, resync
+from kisscluster.cluster.observe import kernel, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import time_budget, until_deadline
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
@@ -118,7 +118,7 @@ class Wait:
 
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
-    """Wait for the peer's `ahead`, which release 1 sets only later. Then disconnect each disk that is left behind."""
+    """Wait for the peer's `ahead`. Then disconnect each disk that is left behind."""
     every = facts_of_all(local, guests)
     end = clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
     vms = [vm for vm, node, facts in every if leaves_behind(node, facts) or awaits_ahead(node, facts)]
@@ -126,7 +126,7 @@ def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
         left = []
         for vm in vms:
             node, facts = facts_of(local, vm)
-            if awaits_ahead(node, facts) and local.run.has(protocol_v1.ABSENT_FACT.peer):
+            if awaits_ahead(node, facts):
                 left.append(vm)
             elif leaves_behind(node, facts):
                 with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):

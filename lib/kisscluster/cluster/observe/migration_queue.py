@@ -64,7 +64,7 @@ def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
 
 
 def room_on_peer(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> float:
-    """MiB for further guests. A peer before 0.4 does not report its memory."""
+    """MiB for further guests. The peer's memory is unknown until its first rehearsal."""
     total = migration_sizes.numbers(local.run.read(Run.MEMORY.peer), 1)[0]
     if not total:
         return float("inf")

@@ -24,12 +24,11 @@ from kisscluster.cluster.decide.facts import (
     is_stranded,
 )
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
-from kisscluster.cluster.observe import kernel, protocol_v1
+from kisscluster.cluster.observe import kernel
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 45, 300  # seconds; kc-notify runs less often, and waits for its hooks
 TICK_PROGRAMS, TICK_OVERDUE = ("kc-quorum", "kc-housekeeping"), 90  # seconds; one run may hang until it is killed
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
-BEFORE_0_9 = (None, "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")  # 0.1 reports no version
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
 
 
@@ -105,7 +104,7 @@ def failure_flags(local: LocalNode) -> tuple[FlagName, FlagName]:
 
 
 def read_links(local: LocalNode) -> Links | None:
-    return Links.parse(protocol_v1.links(local.run.read(Run.LINKS) or ""))
+    return Links.parse(local.run.read(Run.LINKS) or "")
 
 
 def node_facts(local: LocalNode) -> NodeFacts:
@@ -152,7 +151,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
         unreachable=links.silence > 0 and run.read(Run.UNREACHABLE) == str(links.silence),
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
         live_failback=config.failback == "migrate",
-        peer_before_0_9=run.read(Run.VERSION.peer) in BEFORE_0_9,
+        peer_version=run.read(Run.VERSION.peer) or "",
         missing=config.missing == config.peer.name and not has_met(local, links),
         lost_alone=links.lan == LOST and run.has(Run.SWITCH.peer),
     )

@@ -2,7 +2,6 @@
 
 import argparse
 import os
-from tempfile import TemporaryDirectory
 
 from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
@@ -14,7 +13,7 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.command.definition_history import Git
 from kisscluster.configure.command.locked_peer import Peer, connect_peer
-from kisscluster.configure.command.playbook import TIMEOUT, Outcome, borrow_collection, run_playbook
+from kisscluster.configure.command.playbook import TIMEOUT, Outcome, run_playbook
 from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
 MAX_POLLS = 50  # 0.2 seconds apart
@@ -59,6 +58,8 @@ def work(call: Call) -> int:
     local = load_node(call, shows_errors=True)
     if local.config.mistake:
         raise Failure(Exit.CONFIG, local.config.mistake)
+    if why := state_files.node_facts(local).unsupported:
+        raise Failure(Exit.UNAVAILABLE, why)
     check = call.options.check
     call.progress(f"connecting to {local.config.peer.name}")
     with call.locked(Lock.CONFIGURE, 0), connect_peer(call, local) as peer:
@@ -77,8 +78,7 @@ def work(call: Call) -> int:
         if not check:
             git.sync()  # or a power loss could leave a new guest without its definition
         call.progress(f"waiting for Ansible to {'check' if check else 'apply'} the definitions")
-        with TemporaryDirectory(prefix="kc-configure.") as folder:
-            outcome = run_playbook(call, local.config, peer, borrow_collection(call, local, peer, folder))
+        outcome = run_playbook(call, local.config, peer)
         for note in outcome.notes:
             call.warn(note)
         if not check:

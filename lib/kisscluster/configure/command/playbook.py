@@ -18,10 +18,9 @@ from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.signals import fail_by_signals, is_under_nohup
-from kisscluster.base.ssh import SSH, STREAM
+from kisscluster.base.ssh import SSH
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.command.locked_peer import Peer
 
 PLAYBOOK = "kisscluster.pair.vms"
@@ -31,7 +30,6 @@ SSH_TRANSFER = {"ansible_ssh_transfer_method": "piped", "ansible_ssh_pipelining"
 BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
 UNBUFFERED = "PYTHONUNBUFFERED=1"  # Ansible does not flush its lines, so each step would be shown only after its end
 COLLECTIONS = "/usr/share/ansible/collections"
-WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
 END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
 MAX_PIPE_SIZE = 1 << 20
 PROGRESS_PREFIX = "%progress:"  # of the playbook's lines that name its current step
@@ -64,19 +62,6 @@ def time_limit(call: Call, config: Config) -> float:
     new = set(glob.glob(f"{glob.escape(work)}/vm/*.yml")) - {f"{work}/vm/{vm}.yml" for vm in vm_names(config)}
     copies = new and any(read_keys(file).get("import") for file in [*new, f"{work}/{DEFAULTS}"])
     return COPY_TIMEOUT if copies and call.timeout == TIMEOUT else call.timeout
-
-
-def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: str) -> list[str]:
-    """Return the environment for Ansible. During an upgrade, it uses a copy of the older peer's collection."""
-    version = local.run.read(Run.VERSION.peer)
-    if not peer or version not in WITHOUT_PLANNER:
-        return [f"ANSIBLE_COLLECTIONS_PATH={system_path(COLLECTIONS)}", BRIEF]  # an ansible.cfg may name another
-    call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
-    pack = shlex.join([*STREAM, *peer.ssh(f"tar -c -C {system_path(COLLECTIONS)} ansible_collections/kisscluster")])
-    copied = call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder)
-    copied.checked("ssh", on_timeout=Exit.TIMEOUT)
-    brief = os.path.exists(f"{folder}/ansible_collections/kisscluster/pair/plugins/callback/brief.py")
-    return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
 
 
 @contextmanager
@@ -131,7 +116,7 @@ def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
             ansible.ended(END_TIMEOUT)
 
 
-def run_playbook(call: Call, config: Config, peer: Peer | None, environment: list[str]) -> Outcome:
+def run_playbook(call: Call, config: Config, peer: Peer | None) -> Outcome:
     """Run the playbook; raises Failure if it applied nothing, or failed without a report."""
     hosts: dict[str, dict[str, str]] = {config.me.name: {"ansible_connection": "local"}}
     if peer:
@@ -142,7 +127,8 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
     group = {"hosts": ordered, "vars": {"ansible_python_interpreter": "/usr/bin/python3"}}
     call.remove(call.run, Run.PLAYBOOK_REPORT)
     call.write(call.run, Run.INVENTORY, json.dumps({"kisscluster": group}))
-    settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
+    collections = f"ANSIBLE_COLLECTIONS_PATH={system_path(COLLECTIONS)}"  # an ansible.cfg may name another
+    settings = [YAML_OUTPUT, collections] if call.options.verbose else [collections, BRIEF]
     if call.progress_line and not call.dry:
         settings = [*settings, UNBUFFERED]
     argv = ["env", *settings, "ansible-playbook", "-i", call.run.path(Run.INVENTORY), PLAYBOOK]

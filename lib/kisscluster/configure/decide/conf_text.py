@@ -24,16 +24,16 @@ def line(key: str, value: object) -> str:
         value = "yes" if value else "no"
     if key in WITH_COMMAS and isinstance(value, str) and "," in value:
         value = split_list(value)
-    value = _for_every_release(key, value)
+    value = _as_stored(key, value)
     if isinstance(value, list):
         return f"{key} = {', '.join(map(_quoted, value))}{'' if len(value) > 1 else ','}\n"
     return f"{key} = {_quoted(value)}\n"
 
 
-def _for_every_release(key: str, value: object) -> object:
-    """Releases up to 0.6 read neither 1.5G nor 2:00. Other spellings stay, so that no file changes needlessly."""
+def _as_stored(key: str, value: object) -> object:
+    """Existing files have 1536M for 1.5G, and 02:00 for 2:00. Other spellings stay, so that no file changes."""
     if isinstance(value, list):
-        return [_for_every_release(key, item) if isinstance(item, str) else item for item in value]
+        return [_as_stored(key, item) if isinstance(item, str) else item for item in value]
     if key == "memory" and "." in str(value) and size_of(value):
         return size_text(size_of(value))
     if key == "backup_at" and re.fullmatch(r"[0-9]:[0-5][0-9]", str(value)):

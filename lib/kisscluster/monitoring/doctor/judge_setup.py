@@ -110,7 +110,7 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
 
 
 def missing_speed_options(vms: list[Vm], facts: Setup) -> Iterator[str]:
-    """These are no findings: the pair is safe without them, and releases up to 0.3 did not set them."""
+    """These are no findings: the pair is safe without them."""
     settings = options(facts.dump or "")
     resources = {option.split(" ")[1] for option in settings if option.startswith("resource ")}
     names = resources & {vm.name for vm in vms}
@@ -118,7 +118,7 @@ def missing_speed_options(vms: list[Vm], facts: Setup) -> Iterator[str]:
         if f"common {option}" not in settings and any(f"resource {name} {option}" not in settings for name in names):
             yield (
                 f"DRBD's {option} is not set in /etc/drbd.d/global_common.conf, so {slow} are slow: run the playbook "
-                "install of version 0.4 or later, or see /usr/share/doc/kisscluster/performance.md"
+                "install, or see /usr/share/doc/kisscluster/performance.md"
             )
 
 

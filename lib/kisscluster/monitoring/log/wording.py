@@ -1,4 +1,4 @@
-"""Reword events for administrators, also those from older releases. --json keeps the original words."""
+"""Reword events for administrators. --json keeps the original words."""
 
 import re
 
@@ -15,15 +15,14 @@ REWORDINGS = [
     (r"^is shut down:", f"{STOP}:"),
     (r"^is to move to", SENDING),
     (r"^is to move here: live migration from", RECEIVING),
-    (r"^has moved to (\S+?),? while (running|it ran)$", rf"{MIGRATED} \1"),
+    (r"^has moved to (\S+?),? while running$", rf"{MIGRATED} \1"),
     (r"^handed over$", "migrated live"),
     (r"^stays here:", "not migrated:"),
     (r"^does not move here:", "incoming migration aborted:"),
     (r"it was not handed over in time$", "the switchover timed out"),
-    (r"^(its writes are frozen until DRBD has an answer|DRBD asks, writes are frozen): (?!Connected).*",
+    (r"^its writes are frozen until DRBD has an answer: (?!Connected).*",
      f"{FROZEN}: the other copy is unreachable"),
-    (r"^(?:continues|goes on) without the other copy(.*?)( \(answer \d\))?$", rf"{ALONE}\1"),
-    (r": this copy was already ahead$", ": only this copy is current"),
+    (r"^continues without the other copy(.*?)( \(answer \d\))?$", rf"{ALONE}\1"),
     (r"^its writes reach only the copy on \S+$", ALONE),
     (r"^(\S+) is ahead, and this copy may not be$", r"\1 may have the newer copy"),
     (r"^no write followed the marker ahead: removing it$", "nothing was written here without the other copy"),

@@ -36,7 +36,7 @@ def record(call: Call, local: LocalNode) -> None:
     records = {}
     for name, number in restarts(shown.stdout).items():
         if number and local.run.has(Run.RUNNING / name):
-            line = local.run.read(Run.CRASHED / name) or local.run.read(Run.SERIES / f"down.{name}")  # the latter: 0.9
+            line = local.run.read(Run.CRASHED / name)
             records[name] = str((Series.parse(line) or Series()).counted(number, int(clock.wall()))._replace(text=name))
     with suppress(OSError):  # kc-status reports an unwritable folder
         call.write_folder(local.run, Run.CRASHED, records)

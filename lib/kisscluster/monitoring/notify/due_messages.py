@@ -32,7 +32,7 @@ class Sent(NamedTuple):
     owed: tuple[str, ...]  # the hooks that have yet to get it, or ALL
     level: Level
     text: str
-    causes: sent_causes.Causes | None = None  # None in a record of 0.6 or older, which ignore this field
+    causes: sent_causes.Causes | None = None  # None in a record of 0.6 or older
 
     @classmethod
     def parse(cls, line: str | None) -> Sent | None:
@@ -43,7 +43,7 @@ class Sent(NamedTuple):
             if not found:
                 return None
             # Up to 0.5 a node left notifications to its peer, so its own hooks have yet to get those
-            owed = (ALL,) if sent["by"] == "peer" else tuple(filter(None, sent["owed"].split(",")))
+            owed = (ALL,) if sent.get("by") == "peer" else tuple(filter(None, sent["owed"].split(",")))
             since, until, at, tried, level = (int(sent[name]) for name in ("since", "until", "at", "tried", "level"))
             causes = sent_causes.parse(sent["causes"]) if "causes" in sent else None
             return cls(since, until, at, tried, owed, Level(level), text, causes)

@@ -42,7 +42,7 @@ def _keys(line: str | None) -> set[str]:
 
 
 def published(local: LocalNode, node: NodeFacts) -> dict[str, set[str]]:
-    """For each node's alarm about flapping, the keys of the faults that it counts. Up to 0.5 a node names none."""
+    """For each node's alarm about flapping, the keys of the faults that it counts."""
     files = {local.config.me.name: Run.WRONG / TOPIC}
     if node.alive:
         files[local.config.peer.name] = Run.WRONG.peer / TOPIC

@@ -20,7 +20,7 @@ def find_absent(local: LocalNode, node: NodeFacts) -> tuple[set[str], list[Probl
         return set(), []
     run, config = local.run, local.config
     mine, listed = set(vm_names(config)), set(run.names(FOLDERS[CONFIG].peer))
-    theirs = {*listed, *run.names(Run.RUNNING.peer)} - {PAIR}  # a peer older than 0.3 lists no files
+    theirs = {*listed, *run.names(Run.RUNNING.peer)} - {PAIR}  # the peer lists its files only after a while
     sides = [(ME, mine, theirs - set(kernel.read()), run.names(Run.HANDMADE.peer), config.peer.name)]
     if node.alive and listed:
         sides.append((PEER, theirs, mine - set(run.names(Run.DRBD.peer)), run.names(Run.HANDMADE), config.me.name))

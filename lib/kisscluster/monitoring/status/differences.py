@@ -68,7 +68,8 @@ def _bridges(vms: list[Vm]) -> list[str]:
 
 
 def _versions(pair: Pair) -> Values:
-    return {PAIR: (VERSION, pair.local.run.read(Run.VERSION.peer) or peer_problems.OLD)}
+    """An unsupported peer has a line of its own."""
+    return {} if pair.node.unsupported else {PAIR: (VERSION, pair.node.peer_version or UNKNOWN)}
 
 
 def _digests(pair: Pair) -> Values:
@@ -81,8 +82,6 @@ def _resources(pair: Pair) -> Values:
 
 
 def _has_ups(pair: Pair) -> Values:
-    if pair.local.run.read(Run.VERSION.peer) in (None, "0.2"):  # before kc-power
-        return {}
     mine, theirs = ("yes" if pair.local.run.has(Run.UPS.at(whose)) else "no" for whose in Whose)
     return {PAIR: (mine, theirs)}
 
@@ -132,7 +131,7 @@ TRAITS = (
 
 
 def find_differences(pair: Pair) -> Iterator[Problem]:
-    """A value that either node does not know, or a release that does not report it, is no difference."""
+    """A value that either node does not know is no difference."""
     if not pair.node.alive or pair.node.stale:
         return
     together = pair.local.run.age(Run.PEER_BOOT) or 0.0

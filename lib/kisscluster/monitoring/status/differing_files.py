@@ -43,7 +43,7 @@ def compare(config: Config) -> str:
 
 
 def describe(config: Config, topic: str, found: Sequence[Difference]) -> Problem:
-    """`found` is empty until the peer has listed its files. An older release never does."""
+    """`found` is empty until the peer has listed its files."""
     peer = config.peer.name
     show = compare(config) if topic == CONFIG else f"drbdadm dump | diff -I ^# - <(ssh -n {peer} drbdadm dump)"
     names = [f"{one.path} (newer on {'this node' if one.newer else 'the peer'})" for one in found[:MAX_FILES]]

@@ -10,9 +10,9 @@ from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
 
 def remark(local: LocalNode, node: NodeFacts, vm: VmFacts, is_too_large: bool) -> str:
-    """Empty for all other guests, and beside a peer that cannot take them."""
+    """Empty for all other guests, and beside a peer that is silent or too old."""
     drbd, me, peer = vm.me.drbd, local.config.me.name, local.config.peer.name
-    if drbd is None or node.peer_before_0_9 or not node.alive:
+    if drbd is None or node.unsupported or not node.alive:
         return ""
     if vm.peer.running and drbd.serves_peer:
         return f"uses the copy on {me}; kc-status on {peer} shows whether it migrates"

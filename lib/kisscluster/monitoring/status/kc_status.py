@@ -49,7 +49,7 @@ def pair_lines(config: Config, seen: Overview) -> Iterator[tuple[str, str]]:
     if not seen.node.missing:
         links = " ".join(f"{name}={value}" for name, value in seen.links.items())
         yield "links", f"{links or 'not known'}; {seen.votes} of 3 votes"
-    if can_notify(config) is False:  # without a "!", at which the released upgrade roles would stop
+    if can_notify(config) is False:  # without a "!", at which the upgrade role of 0.10 would stop
         yield "notify", f"{config.me.name} cannot send alarms: see /usr/share/doc/kisscluster/monitoring.md"
     if seen.power:
         yield "power", " ".join(f"{name}={state}" for name, state in seen.power.items())

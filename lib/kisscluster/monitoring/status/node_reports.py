@@ -77,7 +77,7 @@ def of_peer(local: LocalNode, node: NodeFacts) -> Iterator[Problem]:
     if machines and node.links.member and not node.stale:
         secret = shlex.quote(local.config.secret)
         yield peer_problems.duplicates(machines, secret, peer.name, peer.storage, node.links.storage_ip)
-    is_silent = not (node.stale or node.alive or node.dead or node.missing)
+    is_silent = not (node.stale or node.alive or node.dead or node.missing or node.unsupported)
     seems_on = is_silent and node.links.trace and node.links.ping
     if seems_on and not any(disk.connected for disk in kernel.read().values()):
         yield problem("peer:card")
@@ -152,11 +152,10 @@ def lost_usb_devices(local: LocalNode, node: NodeFacts) -> list[Problem]:
 
 
 def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    """Remarks on fence_timeout. It is asked for only once the peer knows the key: an older one rejects the file."""
+    """Remarks on fence_timeout."""
     config = local.config
     if config.fence_timeout is None and (config.me.fence or config.peer.fence):
-        known = local.run.read(Run.VERSION.peer)
-        return [problem("fences:no_timeout", file=config.file)] if known else []
+        return [problem("fences:no_timeout", file=config.file)]
     waits_for_fencing = node.fence and node.silent_machine and not node.dead
     if config.fence_timeout and waits_for_fencing and fencing_helps(local, node):
         return [problem("peer:timeout", seconds=config.fence_timeout)]

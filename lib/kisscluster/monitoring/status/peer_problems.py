@@ -1,19 +1,15 @@
 """Problems of the peer's machine: its version, its network cards, a copy of it."""
 
-import re
 import shlex
 
 from kisscluster.base.alarm_catalogue import RESTART
 from kisscluster.base.node_names import NETWORK_NAMES, PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import ALWAYS
-
-OLD = "older than 0.2"  # such a peer reports no version
+from kisscluster.cluster.decide.facts import ALWAYS, version_key
 
 
 def version(mine: str, theirs: str) -> Problem:
-    known = [mine] if theirs == OLD else [theirs, mine]
-    newer = max(known, key=lambda version: [int(number) for number in re.findall(r"\d+", version)])
+    newer = max(theirs, mine, key=version_key)
     return problem("version:differs", there=PEER if newer == mine else "", mine=mine, theirs=theirs, newer=newer)
 
 

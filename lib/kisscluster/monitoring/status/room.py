@@ -17,7 +17,6 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.monitoring.notify.alarms import names
 
 ACCEPT = "stop a guest, give one less memory, or set accept_overcommit = yes in kisscluster.conf on both nodes"
-OLDER_PEER = ", once both have version 0.4 or later"  # an older one would refuse the whole file
 ACCEPTED = "accepted by accept_overcommit"
 INHERITED = "accepted at the upgrade"  # the role kisscluster looks for these words
 SAME_MEMORY = 0.99  # another kernel, or the bitmap of larger disks, leaves a node a little less
@@ -80,7 +79,7 @@ def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
 
 
 def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
-    """For ME and PEER, if that node's memory is known. A peer before 0.4 does not report it."""
+    """For ME and PEER, if that node's memory is known. The peer reports it with its first rehearsal."""
     run = local.run
     sizes = {ME: _own_size(local, Size.parse(run.read(Run.MEMORY)).disks)}
     if not node.missing:
@@ -109,7 +108,6 @@ def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[lis
     """The problems, and the remarks."""
     vms = wanted(local, vms)
     known = loads(local, node, vms)
-    advice = ACCEPT if PEER in known or node.missing else ACCEPT + OLDER_PEER
     problems, remarks = [], []
     for side, load in known.items():
         if load.need <= load.has:
@@ -120,7 +118,7 @@ def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[lis
         elif _is_inherited(local, load, vms):
             remarks.append(lack._replace(advice=INHERITED))
         else:
-            problems.append(lack._replace(advice=advice))
+            problems.append(lack._replace(advice=ACCEPT))
     guests = [Guest(vm.name, vm.order, vm.memory) for vm in vms]
     return problems, remarks + [problem("room:too_many", reason=reason) for reason in too_small(guests, Capacity())]
 

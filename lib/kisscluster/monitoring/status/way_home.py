@@ -20,6 +20,8 @@ def failback_refusal(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -
         return f"once {conf.node} can start it"
     if home_copy.offline and not running_copy.offline:
         return f"once its network works on {conf.node}"
+    if node.unsupported:
+        return f"once {local.config.peer.name} is upgraded"
     if node.conflict:
         return "once both nodes have the same configuration"
     if node.maintenance and running_copy.stays:  # the home node would not start it after a stop

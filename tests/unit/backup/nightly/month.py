@@ -42,7 +42,7 @@ class Month:
         for name, size in sizes.items():
             (node.etc / f"vm/{name}.conf").write_text(template)
             node.drbd(name, PRIMARY)
-            node.facts({f"local/running/{name}": "", "peer/local/version": "0.4",
+            node.facts({f"local/running/{name}": "",
                         f"../lib/past/compare/{name}": f"{self.now:.0f} the same",
                         f"../lib/past/compare.once/{name}": f"{self.now:.0f} 0:{size}"})
         for key, value in {**node.environment(), "KC_KMSG": "/dev/null"}.items():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from kisscluster import VERSION
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.heartbeat.exchange_facts import FactExchange
@@ -12,6 +13,7 @@ from kisscluster.cluster.heartbeat.protocol import Payload
 from tests.unit.facts import EVEN
 
 TIMES = Times(interval=0.5, deadtime=3.0, settle=5.0)
+LASTING = {"local/interval": "0.5", "local/version": VERSION}
 
 
 class NodeWithFiles:
@@ -32,7 +34,7 @@ class NodeWithFiles:
         """Receive these facts from a peer that has acknowledged everything, then run one round."""
         self.now += 0.5
         self.seq += 1
-        received = {name.replace("_", "/"): value for name, value in facts.items()}
+        received = LASTING | {name.replace("_", "/"): value for name, value in facts.items()}
         self.liveness.receive(self.now, "storage", Payload(
             "demo", "node2", "storage", "b" * 32, self.seq, {"a" * 32: self.liveness.seq}, received))
         found = self.exchange.local(self.liveness)
@@ -50,16 +52,15 @@ class TwoNodes:
         self.now = 100.0
         self.nodes = {"node1": self.start("node1", "node2", "a" * 32), "node2": self.start("node2", "node1", "b" * 32)}
         self.local: dict[str, dict[str, str]] = {"node1": {}, "node2": {}}
+        self.lasting = {name: dict(LASTING) for name in self.nodes}  # what the daemon adds to those
         self.cut: set[tuple[str, str]] = set()               # (sender, network)
         self.switch = True
         self.unanswered: set[str] = set()                    # whose pings the switch does not get
         self.wire: list[Payload] = []
 
     @classmethod
-    def contesting(cls) -> TwoNodes:
-        """A healthy pair whose nodes report their interval. Otherwise each takes the other for an older release."""
+    def healthy(cls) -> TwoNodes:
         pair = cls()
-        pair.local = {name: {"local/interval": "0.5"} for name in pair.nodes}
         pair.step(6)
         return pair
 
@@ -85,7 +86,7 @@ class TwoNodes:
 
     def send(self, name: str) -> None:
         other = "node2" if name == "node1" else "node1"
-        for payload in self.nodes[name].speak(self.now, self.local[name]):
+        for payload in self.nodes[name].speak(self.now, self.lasting[name] | self.local[name]):
             self.wire.append(payload)
             network, frame, _ = payload.network.partition("/")
             if (name, network) not in self.cut:

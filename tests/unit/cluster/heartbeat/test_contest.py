@@ -30,7 +30,7 @@ def grids(settings):
 @pytest.mark.parametrize(("settings", "slot", "choices"),
                          [grid for settings in (BOTH, LONGER, *UNLIKE) for grid in grids(settings)])
 def test_no_pattern_of_contact_lets_both_nodes_win(settings, slot, choices):
-    """So none that is safe with 0.6 becomes unsafe. The grid grows with the deadtime, as the pings' spacing does."""
+    """The grid grows with the deadtime, as the pings' spacing does."""
     slot *= min(deadtime for _, deadtime in settings) / 3
     for phases in PHASES:
         assert not two_winners(parted(settings, phases), slot, choices), phases
@@ -78,33 +78,6 @@ class ConnectedUntilNow(Contest):
 @pytest.mark.parametrize("rule", [EachGapByItself, ConnectedUntilNow])
 def test_check_catches_an_unsafe_rule(rule):
     assert two_winners(parted(BOTH, PHASES[0], rule), 0.5, IN_TURNS)
-
-
-class Released(Contest):
-    """The rule of 0.6: slow pings, and doubt after half of the shorter deadtime."""
-
-    def answered(self, now, sent):
-        self.replied = sent
-
-    def judge(self, now):
-        self.doubts |= now - max(self.contact, self.replied) > min(self.terms.deadtime, self.terms.peer_deadtime) / 2
-
-    def next_ping(self, last):
-        return last + self.terms.interval
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("settings", [BOTH, *UNLIKE], ids=str)
-def test_node_beside_an_older_peer_decides_as_0_6_does_with_every_pattern(settings):
-    """So a mixed pair is exactly as safe as an old one."""
-    def compare(new, old, begin):
-        assert (new.rule.unbroken, new.due, new.rule.won) == (old.rule.unbroken, old.due, False)
-        for state in (ANSWERED, LOST, STALLED) if begin < 4.5 else ():
-            compare(new.after(begin, begin + 0.7, state), old.after(begin, begin + 0.7, state), begin + 0.7)
-
-    for new, old in zip(parted(settings, PHASES[4]), parted(settings, PHASES[4], Released), strict=True):
-        new.rule.terms = new.rule.terms._replace(peer_interval=0.0)
-        compare(new, old, 0.0)
 
 
 @pytest.mark.parametrize("settings", [BOTH, *UNLIKE], ids=str)
@@ -165,9 +138,7 @@ def test_pings_do_not_count_that_have_waited_in_a_queue_for_the_lan_to_return():
     assert not has_won(lambda sent: 2.0 if 1 <= sent < 2 else sent)
 
 
-@pytest.mark.parametrize("peer_interval", [0.0, 0.5])
-def test_memory_does_not_grow_while_the_peer_stays_off(peer_interval):
+def test_memory_does_not_grow_while_the_peer_stays_off():
     node = parted(BOTH, PHASES[0])[0]
-    node.rule.terms = node.rule.terms._replace(peer_interval=peer_interval)
     rule = played(node, (ANSWERED * 8 + LOST) * 100, 0.5).rule
     assert rule.unbroken and len(rule.runs) + len(rule.unanswered) < 10

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import errno
+import hmac
 import socket
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -18,6 +20,7 @@ from kisscluster.cluster.heartbeat.daemon import LULL, MAX_UPTIME, OFTEN, RECENT
 from kisscluster.cluster.heartbeat.protocol import Payload, seal
 from kisscluster.cluster.heartbeat.sockets import System
 from kisscluster.cluster.observe import kernel
+from tests.unit.cluster.heartbeat.nodes import LASTING
 from tests.unit.facts import EVEN
 
 SOURCE = "SyncSource Secondary/Secondary UpToDate/Inconsistent r"
@@ -38,7 +41,7 @@ class DaemonWithPeer:
         self.daemon = Daemon(config, b"k" * 32, self.run, self.state, System(socket=unbound))
         self.liveness = self.daemon.liveness
         self.now, self.seq = self.liveness.started, 0
-        self.peer_facts = {"local/lan": "steady", "drbd/web1": EVEN}
+        self.peer_facts = LASTING | {"local/lan": "steady", "drbd/web1": EVEN}
         self.peer_sends = self.switch = True
 
     def step(self, seconds: float = 0.5) -> set[str]:
@@ -264,6 +267,45 @@ def test_heartbeats_of_another_cluster_are_ignored(
     """That pair broadcasts while it looks for its own peer, perhaps with the same names or the same secret."""
     deliver_frames(pair, monkeypatch, [(seal(key, replace(PAYLOAD, cluster=cluster)), "br0", b"OTHER1")])
     assert not pair.daemon.frames.peers and pair.liveness.dropped == 0
+
+
+def deliver_protocol_1(pair: DaemonWithPeer, times: int, key: bytes = b"k" * 32) -> None:
+    datagram = b"KCH1" + hmac.digest(key, b"KCH1{}", "sha256") + b"{}"
+    arriving = [(datagram, pair.daemon.peers["storage"])] * times
+    pair.daemon.sockets["storage"].close()
+    pair.daemon.sockets["storage"] = Mock(recvfrom=Mock(side_effect=[*arriving, BlockingIOError]))
+    pair.daemon._read("storage")
+
+
+def test_protocol_1_beside_current_heartbeats_is_ignored(pair: DaemonWithPeer) -> None:
+    """0.10 sends both while it does not hear its peer."""
+    strange = pair.liveness.strange
+    for _ in range(20):
+        deliver_protocol_1(pair, 2)
+        assert (pair.liveness.peer_version, pair.liveness.dropped, pair.liveness.strange) == (VERSION, 0, strange)
+        pair.step()
+
+
+@pytest.mark.parametrize(("key", "version"), [(b"k" * 32, "0.1"), (b"o" * 32, VERSION)])
+def test_protocol_1_alone_names_the_first_release_but_is_no_sign_of_life(
+        pair: DaemonWithPeer, key: bytes, version: str) -> None:
+    pair.peer_sends = False
+    for _ in range(10):
+        deliver_protocol_1(pair, 2, key)
+        pair.step()
+    assert pair.run.read("peer/local/version") == version
+    assert not any(pair.liveness.voice(pair.now, path, 3) for path in pair.liveness.paths)
+    pair.peer_sends = True
+    pair.step(2)
+    assert pair.run.read("peer/local/version") == VERSION
+
+
+@pytest.mark.parametrize(("facts", "version"), [({"local/lan": "steady"}, "0.1"), ({"drbd/web1": EVEN}, None)])
+def test_peer_that_reports_about_itself_without_a_version_has_0_1(
+        pair: DaemonWithPeer, facts: dict[str, str], version: str | None) -> None:
+    pair.peer_facts = facts
+    pair.step()
+    assert pair.run.read("peer/local/version") == version
 
 
 def test_second_heartbeat_daemon_fails_without_removing_the_state_files_of_the_first(

@@ -9,7 +9,7 @@ from tests.unit.cluster.heartbeat.nodes import TwoNodes
 
 @pytest.fixture
 def pair():
-    return TwoNodes.contesting()
+    return TwoNodes.healthy()
 
 
 def gap(pair, seconds, then=5.0):
@@ -41,13 +41,6 @@ def test_single_lost_pings_count_only_if_they_are_frequent(pair, answered, warns
     for _ in range(10):
         gap(pair, 0.5, answered)
     assert bool(counts(pair)) is warns
-
-
-def test_shorter_gap_counts_beside_an_older_peer():
-    pair = TwoNodes()
-    pair.step(6)
-    gap(pair, 1.5)
-    assert counts(pair) == {"ping": Count(1, 5)}
 
 
 def doubt(pair):

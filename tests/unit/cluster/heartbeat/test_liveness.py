@@ -8,14 +8,13 @@ import pytest
 
 from kisscluster.cluster.heartbeat.liveness import MAX_PEER_FACTS, Liveness
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
-from tests.unit.cluster.heartbeat.nodes import TIMES, TwoNodes
+from tests.unit.cluster.heartbeat.nodes import LASTING, TIMES, TwoNodes
 from tests.unit.facts import EVEN
 
 
 @pytest.fixture
 def pair() -> TwoNodes:
-    out = TwoNodes()
-    out.step(6)
+    out = TwoNodes.healthy()
     healthy = "storage production ping trace unbroken steady storage_ip production_ip"
     assert out.links("node1") == out.links("node2") == healthy
     return out
@@ -45,6 +44,7 @@ def test_switch_counts_as_up_only_after_two_different_pings_are_answered_since_t
         liveness.loop(pair.now, {})
         if liveness.silent_since is None:
             liveness.answered(pair.now, "switch", pair.now)
+    liveness.contest.won = True  # so only the two pings are missing
     assert liveness.wants_ping() and not liveness.ping_up(pair.now)
     liveness.answered(pair.now, "switch", pair.now)
     assert not liveness.ping_up(pair.now)
@@ -66,7 +66,7 @@ def test_late_answers_to_pings_from_before_the_peer_fell_silent_do_not_count(pai
 
 
 def test_node_that_was_paused_regains_contact_only_by_fresh_heartbeats_not_queued_ones(pair: TwoNodes) -> None:
-    pair.step(2, stalled="node1")
+    pair.step(2.8, stalled="node1", tick=0.2)
     late = [payload for payload in pair.wire if payload.node == "node2"][-8:]
     liveness = pair.nodes["node1"]
     liveness.loop(pair.now, {})
@@ -78,26 +78,22 @@ def test_node_that_was_paused_regains_contact_only_by_fresh_heartbeats_not_queue
     assert liveness.unbroken
 
 
-def test_node_isolated_for_half_a_deadtime_doubts_until_it_hears_its_older_peer(pair: TwoNodes) -> None:
-    pair.switch = False
-    pair.cut = {("node2", network) for network in NETWORKS}
-    pair.step(1.5)
-    assert pair.nodes["node1"].unbroken
-    pair.step(0.5)
-    assert not pair.nodes["node1"].unbroken
-    pair.switch = True
-    pair.step(3)
-    assert not pair.nodes["node1"].unbroken
-    pair.cut = set()
+@pytest.mark.parametrize(("reported", "wins"), [
+    ({"local/version": "0.8", "local/interval": "0.5"}, True), ({"local/version": "0.6"}, False)])
+def test_node_never_wins_against_a_peer_that_takes_over_without_a_contest(
+        pair: TwoNodes, reported: dict[str, str], wins: bool) -> None:
+    pair.lasting["node2"] = reported
     pair.step(2)
-    assert pair.nodes["node1"].unbroken
+    assert pair.nodes["node2"].alive(pair.now)
+    pair.step(6, stalled="node2", tick=0.2)
+    assert pair.nodes["node1"].unbroken is wins
 
 
 def test_node_that_cannot_send_loses_contact_before_the_peer_declares_it_dead(pair: TwoNodes) -> None:
     """It still receives everything, but those heartbeats acknowledge only its old ones."""
     pair.cut, pair.unanswered = {("node1", network) for network in NETWORKS}, {"node1"}
     mute, other = pair.nodes["node1"], pair.nodes["node2"]
-    pair.step(2.5)
+    pair.step(2.8, tick=0.2)
     assert pair.wire[-1].node == "node2" and mute.reports[-1].seq >= pair.wire[-4].seq        # it receives everything
     assert not mute.unbroken
     assert other.alive(pair.now)                                # contact breaks first
@@ -168,16 +164,16 @@ def test_peers_report_on_a_guest_is_ignored_until_the_peer_has_seen_the_last_loc
     pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
     pair.step(1.5)
     liveness = pair.nodes["node1"]
-    assert liveness.peer_facts() == pair.local["node2"]
+    assert liveness.peer_facts() == LASTING | pair.local["node2"]
     stale = [p for p in pair.wire if p.node == "node2"][-1]
     pair.local["node1"]["drbd/web1"] = EVEN.replace("Connected", "WFConnection")
     liveness.loop(pair.now, pair.local["node1"])
-    assert liveness.peer_facts() == {"local/fit": "yes"}
+    assert liveness.peer_facts() == LASTING | {"local/fit": "yes"}
     # sent before the change reached the peer
     liveness.receive(pair.now, stale.network, replace(stale, seq=stale.seq + 1))
-    assert liveness.peer_facts() == {"local/fit": "yes"}
+    assert liveness.peer_facts() == LASTING | {"local/fit": "yes"}
     pair.step(1)
-    assert liveness.peer_facts() == pair.local["node2"]
+    assert liveness.peer_facts() == LASTING | pair.local["node2"]
 
 
 def test_node_that_shuts_down_ignores_the_peers_earlier_reports_on_all_guests(pair: TwoNodes) -> None:
@@ -189,9 +185,9 @@ def test_node_that_shuts_down_ignores_the_peers_earlier_reports_on_all_guests(pa
     assert "ahead/web1" in leaving.peer_facts()
     pair.local["node2"]["local/leaving"] = ""
     leaving.loop(pair.now, pair.local["node2"])
-    assert leaving.peer_facts() == {}
+    assert leaving.peer_facts() == LASTING
     pair.step(1)
-    assert leaving.peer_facts() == pair.local["node1"]
+    assert leaving.peer_facts() == LASTING | pair.local["node1"]
 
 
 def test_ethernet_frames_keep_the_links_up_without_ip(pair: TwoNodes) -> None:
@@ -214,23 +210,6 @@ def test_peer_that_sends_but_receives_nothing_is_not_dead_unless_it_reports_that
     pair.local["node1"] = {"local/lan": "gone"}                 # it reaches no switch either: isolated, and harmless
     pair.step(0.5)
     assert not pair.nodes["node2"].links(pair.now).trace
-
-
-def test_peer_with_the_old_heartbeat_protocol_is_answered_in_that_protocol(pair: TwoNodes) -> None:
-    old = pair.start("node2", "node1", "d" * 32)
-    pair.nodes["node2"] = old
-    speak, receive = old.speak, old.receive
-    old.speak = lambda now, facts: [
-        payload for payload in speak(now, facts) if payload.release == 1]
-    old.receive = lambda now, network, payload, sender=b"": (
-        payload is not None and payload.release == 1 and receive(now, network, payload))
-    pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN}}
-    pair.step(9)
-    assert pair.nodes["node1"].peer_release == 1
-    for name in pair.nodes:
-        assert pair.links(name).startswith("storage production ping trace unbroken steady")
-        assert pair.nodes[name].peer_facts() == {"drbd/web1": EVEN}
-    assert {payload.release for payload in pair.wire[-12:] if payload.network == "storage"} == {1}
 
 
 def test_each_part_of_a_split_heartbeat_replaces_only_the_entries_that_it_covers(pair: TwoNodes) -> None:
@@ -282,7 +261,7 @@ def test_contact_is_restored_only_after_all_parts_of_a_split_heartbeat_have_arri
 
 def with_a_winner() -> TwoNodes:
     """node2 is isolated, and node1 has won."""
-    pair = TwoNodes.contesting()
+    pair = TwoNodes.healthy()
     pair.part()
     pair.unanswered = {"node2"}
     pair.step(5, tick=0.2)
@@ -291,7 +270,7 @@ def with_a_winner() -> TwoNodes:
 
 
 def test_ping_address_gives_no_vote_until_the_contest_is_won() -> None:
-    pair = TwoNodes.contesting()
+    pair = TwoNodes.healthy()
     pair.part()
     pair.switch = False
     pair.step(1.6, tick=0.2)

@@ -311,8 +311,8 @@ def test_peer_that_restarts_without_the_storage_link_is_not_taken_for_a_clone(fi
         assert not any(one.liveness.identity.others for one in lan.pair)
 
 
-def test_second_machine_with_the_peers_name_and_version_0_1_is_reported(lan: Lan) -> None:
+def test_second_machine_with_the_peers_name_and_no_frames_is_reported(lan: Lan) -> None:
     lan.add(Machine("node2", 3)).frames = False
     lan.step(10, check=lan.is_pair)
     found = lan.pair[0].liveness.identity.duplicates(lan.now)
-    assert found == "one with version 0.1 as node2 on the LAN"
+    assert found == "one whose frames do not arrive as node2 on the LAN"

@@ -14,30 +14,32 @@ from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.heartbeat.protocol import END, FRAME, MAX_FACTS, MAX_UNCOMPRESSED, about, seal, slices, unseal
 from tests.unit.cluster.heartbeat.payloads import KEY, PAYLOAD
 
-RELEASES = (b"KCH1", b"KCH2")
 NAMES = st.from_regex(r"[A-Za-z][A-Za-z0-9._-]{0,47}", fullmatch=True).filter(is_vm_name)
 FACTS = st.dictionaries(
     st.one_of(st.builds("drbd/{}".format, NAMES), st.builds("local/missed/{}".format, NAMES), st.just("decision")),
     st.text(st.characters(min_codepoint=32, max_codepoint=126), max_size=300), max_size=60)
 
 
-def signed(body: bytes, magic: bytes) -> bytes:
+def signed(body: bytes, magic: bytes = b"KCH2") -> bytes:
     return magic + hmac.digest(KEY, magic + body, "sha256") + body
 
 
-def altered(magic: bytes, **changes: Any) -> bytes:
-    payload = {name: value for name, value in {**PAYLOAD.__dict__, **changes}.items() if name != "release"}
-    if magic == b"KCH1":
-        known = {name: payload[name] for name in payload if name not in ("first", "end")}
-        return signed(json.dumps(known).encode(), magic)
+def altered(magic: bytes = b"KCH2", **changes: Any) -> bytes:
+    payload = {name: value for name, value in {**PAYLOAD.__dict__, **changes}.items() if value is not None}
     facts = zlib.compress(json.dumps(payload.pop("facts")).encode())
     return signed(json.dumps(payload).encode() + b"\n" + facts, magic)
 
 
-@pytest.mark.parametrize("release", [1, 2])
-def test_signed_heartbeat_is_decoded_unchanged(release: int) -> None:
-    payload = replace(PAYLOAD, release=release)
-    assert unseal(KEY, seal(KEY, payload)) == payload == unseal(KEY, altered(RELEASES[release - 1]))
+def test_signed_heartbeat_is_decoded_unchanged() -> None:
+    assert unseal(KEY, seal(KEY, PAYLOAD)) == PAYLOAD == unseal(KEY, altered())
+    assert unseal(KEY, altered(b"KCH1")) is None
+
+
+@pytest.mark.parametrize("name", ["local/new_fact", "lease/web1", "local/fit/a/b", "links", "../alive",
+                                  "drbd/../../x", "drbd/-web", ""])
+@pytest.mark.parametrize("value", ["", "x" * 400, {"new": [1]}], ids=["empty", "long", "nested"])
+def test_unknown_fact_or_field_is_skipped_and_the_rest_is_kept(name: str, value: Any) -> None:
+    assert unseal(KEY, altered(facts=PAYLOAD.facts | {name: value}, priority=value)) == PAYLOAD
 
 
 def test_heartbeat_with_a_wrong_key_or_any_flipped_bit_is_refused() -> None:
@@ -50,35 +52,31 @@ def test_heartbeat_with_a_wrong_key_or_any_flipped_bit_is_refused() -> None:
 @given(st.binary(max_size=200))
 def test_random_bytes_are_refused_as_a_heartbeat(data: bytes) -> None:
     assert unseal(KEY, data) is None
-    for magic in RELEASES:
-        assert unseal(KEY, magic + data) is None
-        assert unseal(KEY, signed(data, magic)) is None
+    assert unseal(KEY, b"KCH2" + data) is None
+    assert unseal(KEY, signed(data)) is None
 
 
 @pytest.mark.parametrize("changes", [
     {"seq": -1}, {"seq": "7"}, {"seq": True}, {"seq": 1 << 63}, {"boot": "../../etc"}, {"boot": 7},
     {"heard": []}, {"heard": {"x": -1}}, {"heard": {str(n): n for n in range(9)}}, {"facts": []},
-    {"facts": {"../alive": ""}}, {"facts": {"drbd/../../x": ""}}, {"facts": {"drbd/-web": ""}},
-    {"facts": {"links": ""}},
     {"facts": {"even/web1": "a\nb"}}, {"facts": {"even/web1": "x" * 301}}, {"facts": {"even/web1": 1}},
-    {"facts": {"local/fit/a/b": ""}}, {"facts": {f"even/v{n}": "" for n in range(2001)}},
-    {"extra": 1}, {"node": "n" * 65},
+    {"facts": {f"new/v{n}": "" for n in range(2001)}}, {"facts": {f"even/v{n}": "" for n in range(2001)}},
+    {"seq": None}, {"node": "n" * 65},
 ])
-@pytest.mark.parametrize("magic", RELEASES)
-def test_signed_but_malformed_heartbeat_is_refused(changes: dict[str, Any], magic: bytes) -> None:
-    assert unseal(KEY, altered(magic, **changes)) is None
+def test_signed_but_malformed_heartbeat_is_refused(changes: dict[str, Any]) -> None:
+    assert unseal(KEY, altered(**changes)) is None
 
 
 def test_heartbeat_with_deeply_nested_json_is_refused() -> None:
-    assert unseal(KEY, signed(b"[" * 100000, b"KCH1")) is None
-    assert unseal(KEY, signed(b"{}\n" + zlib.compress(b"[" * 50000), b"KCH2")) is None
+    assert unseal(KEY, signed(b"[" * 100000)) is None
+    assert unseal(KEY, signed(b"{}\n" + zlib.compress(b"[" * 50000))) is None
 
 
 def test_heartbeat_that_decompresses_beyond_the_size_limit_is_refused() -> None:
     def padded(blanks: int) -> bytes:
-        header = {name: value for name, value in PAYLOAD.__dict__.items() if name not in ("facts", "release")}
+        header = {name: value for name, value in PAYLOAD.__dict__.items() if name != "facts"}
         facts = b" " * blanks + json.dumps(PAYLOAD.facts).encode()
-        return signed(json.dumps(header).encode() + b"\n" + zlib.compress(facts), b"KCH2")
+        return signed(json.dumps(header).encode() + b"\n" + zlib.compress(facts))
 
     assert unseal(KEY, padded(MAX_UNCOMPRESSED // 2)) == PAYLOAD
     assert unseal(KEY, padded(MAX_UNCOMPRESSED)) is None

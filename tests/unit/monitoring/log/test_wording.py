@@ -8,17 +8,17 @@ from kisscluster.monitoring.log.wording import reworded
 
 
 @pytest.mark.parametrize(("program", "line", "text"), [
-    ("kc-fence-peer", "web1: continues without the other copy: this copy was already ahead (answer 5)",
+    ("kc-fence-peer", "web1: continues without the other copy: only this copy is current (answer 5)",
      "its disk continues without the other copy: only this copy is current"),
-    ("kc-fence-peer", "web1: goes on without the other copy: the peer was proven off (answer 7)",
+    ("kc-fence-peer", "web1: continues without the other copy: the peer was proven off (answer 7)",
      "its disk continues without the other copy: node2 was proven off"),
-    ("kc-fence-peer", "web1: DRBD asks, writes are frozen: WFConnection Primary/Unknown UpToDate/DUnknown s",
+    ("kc-fence-peer", "web1: its writes are frozen until DRBD has an answer: WFConnection Primary/Unknown",
      "its writes are frozen: the other copy is unreachable"),
     ("kc-failover", "ahead web1: its writes reach only the copy on this node",
      "its disk continues without the other copy"),
     ("kc-failover", "send web1: this node is in standby", "migrating to node2: node1 is in standby"),
     ("kc-failover", "take web1: live migration from the peer", "migrating from node2"),
-    ("kc-migrate", "moved web1: to the peer, while it ran", "migrated live to node2"),
+    ("kc-migrate", "moved web1: to the peer, while running", "migrated live to node2"),
     ("kc-migrate", "stays web1: it took too long", "not migrated: it took too long"),
     ("kc-migrate", "declined web1: it was not handed over in time",
      "incoming migration aborted: the switchover timed out"),

@@ -6,11 +6,10 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.secret import read_secret
-from kisscluster.monitoring.status.peer_problems import OLD, cards, duplicates, version
+from kisscluster.monitoring.status.peer_problems import cards, duplicates, version
 
 
 @pytest.mark.parametrize(("mine", "peers", "text", "command", "there"), [
-    ("0.2", OLD, "0.2 on this node, older than 0.2 on the peer", "0.2", True),
     ("0.2", "0.1", "0.2 on this node, 0.1 on the peer", "0.2", True),
     ("0.2", "0.10", "0.2 on this node, 0.10 on the peer", "0.10", False),
     ("0.2", "0.2.1", "0.2 on this node, 0.2.1 on the peer", "0.2.1", False),

@@ -1,7 +1,7 @@
 """How the two sides of a migration agree on compression.
 
 A sender that can compress makes an offer. The receiver then measures the link, chooses, and reports the choice in
-place of `ready`. The sender obeys that report. An older release neither offers nor chooses, and so gets `ready`.
+place of `ready`. The sender obeys that report. Without an offer, as for a tiny guest, it gets `ready`.
 """
 
 import re

@@ -86,8 +86,8 @@ def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
     `was_dead`: the peer, ever since the shutdown began. One that seems to die later may be behind a switch that boots.
     """
     is_off = node.dead and (node.proven or was_dead)
-    no_peer = node.missing or is_off or node.peer.asked or node.maintenance
-    no_copy = vm.me.drbd is None or vm.split_brain or is_held_by_failed_disk(node, vm)
+    no_peer = node.missing or is_off or node.peer.asked or node.maintenance or node.unsupported
+    no_copy = vm.me.drbd is None or vm.split_brain or is_held_by_failed_disk(vm)
     return not (no_peer or no_copy or vm.down or vm.me.stays or vm.peer.unready)
 
 

@@ -5,7 +5,6 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 `gone`, and the peer is not primary.
 """
 
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
@@ -37,7 +36,7 @@ def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
 
 def leaves_failed_disk(node: NodeFacts, vm: VmFacts) -> bool:
     """The guest already depends on the peer. So neither failback_after nor that node's failures hold it back."""
-    return peer_has_only_copy(node, vm) and node.live_failback and not vm.me.snapshot
+    return peer_has_only_copy(vm) and node.live_failback and not vm.me.snapshot
 
 
 def can_receive(vm: VmFacts) -> bool:
@@ -52,8 +51,8 @@ def shields_from_reset(vm: VmFacts) -> bool:
 
 def refusal(node: NodeFacts, vm: VmFacts) -> str:
     """Why a guest that runs here cannot be sent to the peer now, or ""."""
-    if node.stale or not node.alive:
-        return node.stale or node.why_unheard
+    if node.stale or node.unsupported or not node.alive:
+        return node.stale or node.unsupported or node.why_unheard
     if vm.moving:
         return "it is already migrating"
     if may_give_up(node, vm) and not vm.frozen:
@@ -70,16 +69,14 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
 
 
 def _disk_refusal(node: NodeFacts, vm: VmFacts) -> str:
-    drbd, differ = vm.me.drbd, "its disks are not the same on both nodes"
+    drbd = vm.me.drbd
     if has_obsolete_ahead(node, vm):
         return "its resync is just ending"
     if drbd is not None and drbd.serves_peer:
         return "its disk has failed on the peer: see kc-status"
-    if vm.me.disk in FAILED_DISK and node.peer_before_0_9:
-        return f"{differ}, and the peer needs version 0.9 to take it from a failed disk"
     if must_detach(vm) and node.maintenance:
         return f"one of its volumes has failed here: first detach the others with kc-outdate {vm.name}"
-    return differ
+    return "its disks are not the same on both nodes"
 
 
 def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason | None:
@@ -91,7 +88,7 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason 
         return STALE._replace(text=node.stale)
     if not node.alive:
         return PEER_SILENT
-    if vm.frozen or not (peer_has_good_copy(node, vm) if vm.me.outgoing else can_receive(vm)):
+    if vm.frozen or not (peer_has_good_copy(vm) if vm.me.outgoing else can_receive(vm)):
         return DISCONNECTED
     if not arrived:
         if vm.stopped or vm.unfinished:

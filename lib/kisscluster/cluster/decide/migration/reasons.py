@@ -54,5 +54,5 @@ NEW_VARIABLES = Reason(Cause.OTHER, "it wrote UEFI variables meanwhile, which th
 HELD = Reason(Cause.HELD, "its disk is held open by")
 QEMU_ERROR = Reason(Cause.TRANSFER, "QEMU reports")
 STALE = Reason(Cause.PASSING, "kc-heartbeat")
-# A peer of an older release knows these by their words
+# Both nodes know these by their words, so a change needs a release that reads both
 RELEASED = (PEER_SILENT, DISCONNECTED, UNFIT, NEEDLESS, TOO_BUSY, DISK_WAIT, TIMED_OUT, HELD, QEMU_ERROR, STALE)

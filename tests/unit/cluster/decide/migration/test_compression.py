@@ -12,7 +12,7 @@ def test_migration_is_compressed_only_if_compression_is_faster_than_the_link(
     assert method_of(f"16010 {choose(link, zstd)}") == Method(compressed, link)
 
 
-def test_migration_receiver_without_compression_answers_as_older_releases_do() -> None:
+def test_migration_receiver_without_compression_answers_ready() -> None:
     assert port_of(f"16010 {Method()}") == (16010, True)
     assert method_of("16010 ready") == Method()
 

@@ -9,7 +9,6 @@ import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
-from kisscluster import VERSION
 from tests.cli.busy_process import busy_guest
 from tests.cli.doctor_node import SYSTEMCTL_SHOW
 from tests.cli.drbd_guest import drbd_guest, take_snapshot
@@ -78,7 +77,6 @@ def equal_copies(node: FakeNode) -> None:
     """DRBD's comparison finds no difference."""
     node.volumes("web1", {0: 1 << 20}, 11)
     make_healthy(node)
-    node.facts({"peer/local/version": VERSION})
     program(node, "ssh", LOG_IN)
     (node.base / "kmsg").touch()
     done = "6,1,1,-;drbd web1/0 drbd11: Online verify done (total 1 sec; paused 0 sec; 4 K/sec)"

@@ -1,32 +1,29 @@
-"""An upgrade from 0.3 accepts the lack of memory that it finds, and no larger one."""
-
-import subprocess
-import sys
+"""A lack of memory that an upgrade from 0.3 has accepted stays accepted, and no larger one."""
 
 import pytest
 
 from tests.cli.kc_status.memory_site import GIB, call, configure, memory_problems, set_up_site
-from tests.cli.node import BIN, FakeNode
+from tests.cli.node import FakeNode
 
 pytestmark = pytest.mark.long
 
 GUESTS = ("node1", 40 * GIB, 50), ("node2", 40 * GIB, 50)
+HAS = 64768  # MiB that a node of 64 GiB has for guests
 
 
-def upgrade(node: FakeNode) -> str:
-    """The step of the package's postinst, which lint/test_package_life runs with dpkg."""
-    start = "from kisscluster.launch import run; run('monitoring.status.accept_overcommit')"
-    more = {"PYTHONPATH": str(BIN.parent / "lib"), "KC_MEMINFO": str(node.base / "meminfo")}
-    command = [sys.executable, "-c", start, *node.argv("kc-status")[1:]]
-    return subprocess.check_output(command, env=node.environment() | more, text=True)
+def upgrade(node: FakeNode, memory: int | None = HAS) -> None:
+    """Store what the packages 0.5 to 0.10 did. `memory` is None on a node that could hold all guests."""
+    (node.lib / "overcommit/guests").mkdir(parents=True)
+    for number, (_, size, _) in enumerate(GUESTS, 1):
+        (node.lib / f"overcommit/guests/web{number}").write_text(f"{size} 1\n")
+    if memory:
+        (node.lib / "overcommit/memory").write_text(f"{memory}\n")
 
 
 def test_overcommit_from_before_the_upgrade_is_no_alarm_until_it_grows(node: FakeNode) -> None:
     set_up_site(node, 64 * GIB, None, *GUESTS)
     assert call(node, "kc-status").returncode == 1
-    before = node.snapshot()
-    assert "overcommit accepted" in upgrade(node)
-    assert before.items() <= node.snapshot().items()
+    upgrade(node)
     assert (call(node, "kc-check").returncode, call(node, "kc-status").returncode) == (0, 0)
     assert memory_problems(node)[0].endswith("web2 would stay down; accepted at the upgrade")
     for change, here, guests, status in (
@@ -41,30 +38,11 @@ def test_overcommit_from_before_the_upgrade_is_no_alarm_until_it_grows(node: Fak
         assert (done.returncode, "accepted at" in done.stdout) == (status, not status), change
 
 
-def test_guest_that_was_stopped_to_empty_a_node_for_the_upgrade_is_accepted(node: FakeNode) -> None:
-    set_up_site(node, 64 * GIB, None, *GUESTS)
-    node.facts({"local/stopped/web2": "yes 1"})
-    upgrade(node)
-    node.facts({"local/stopped/web2": None})
-    assert call(node, "kc-status").returncode == 0
-
-
-def test_upgrade_accepts_nothing_on_a_node_that_can_hold_all_guests(node: FakeNode) -> None:
-    set_up_site(node, 82 * GIB, None, *GUESTS)
-    assert upgrade(node) == ""
-    configure(node, "reserve = 1400")
-    assert call(node, "kc-status").returncode == 1
-
-
 def test_larger_node_accepts_what_the_upgrade_of_its_smaller_peer_has_accepted(node: FakeNode) -> None:
-    set_up_site(node, 64 * GIB, None, *GUESTS)
-    node.facts({"local/memory": f"{64 * GIB} 0"})
-    upgrade(node)
-    published = (node.run / "local/memory").read_text().strip()
     set_up_site(node, 128 * GIB, 64 * GIB, *GUESTS)
-    upgrade(node)
+    upgrade(node, None)
     assert call(node, "kc-status").returncode == 1, "that peer has accepted nothing"
-    node.facts({"peer/local/memory": published})
+    node.facts({"peer/local/memory": f"{64 * GIB} 0 {HAS}"})
     assert call(node, "kc-status").returncode == 0
 
 

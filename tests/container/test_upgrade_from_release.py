@@ -206,8 +206,11 @@ def test_either_node_of_a_mixed_pair_can_die_and_return(pair: ContainerPair) -> 
 @pytest.mark.rare
 @pytest.mark.parametrize("commit", [LAST])
 def test_downgrade_warns_of_a_setting_that_the_release_does_not_know(pair: ContainerPair) -> None:
+    """A setting that this version accepts is also in its last valid copy."""
+    copy = "/var/lib/kisscluster/good/kisscluster.conf"
     install(pair, "node1")
-    pair.run("node1", f"sed -i '1i newer_setting = 30' {CONFIG}")
+    pair.wait(lambda: not pair.run("node1", f"test -e {copy}", check=False).returncode, SOON, "it has a copy")
+    pair.run("node1", f"sed -i '1i newer_setting = 30' {CONFIG} {copy}")
     output = install(pair, "node1", LAST)
     assert "does not understand the configuration" in output and "newer_setting" in output
 
@@ -217,12 +220,12 @@ def test_older_pair_refuses_the_upgrade_while_it_runs_and_keeps_files_and_hardwa
         pair: ContainerPair) -> None:
     files = {node: stored_files(pair, node) for node in NODES}
     machines = {vm: hardware(pair, vm, VMS[vm].home) for vm in GUESTS}
-    helper = pair.read("node1", container_root.ENVIRONMENT["KC_USERMODE_HELPER"])
     began = time.monotonic()
     assert_refused(pair, "node1", f"this node has version {release_of(pair, 'node1')},")
     wait_until_ready(pair)
-    pair.wait(lambda: pair.read("node1", container_root.ENVIRONMENT["KC_USERMODE_HELPER"]) == helper, SOON,
-              "DRBD has its helper again")
+    # The prerm of the second 0.1 takes DRBD's helper away, and the first 0.1 has none
+    helper = "test ! -e /usr/libexec/kisscluster/drbdadm || grep /kisscluster/ $KC_USERMODE_HELPER"
+    pair.wait(lambda: not pair.run("node1", helper, check=False).returncode, SOON, "DRBD has our helper")
     assert_undisturbed(pair, began)
 
     upgrade_stopped(pair)

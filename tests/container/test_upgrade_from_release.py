@@ -10,14 +10,7 @@ from functools import partial
 
 import pytest
 
-from tests.container.checks import (
-    MAX_PAUSE,
-    assert_no_write_lost,
-    assert_ran_at_home,
-    run_failover_once,
-    state_file,
-    stored_files,
-)
+from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, state_file, stored_files
 from tests.container.conftest import make_healthy, ready, runs, third_guest
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import copy_package, renew_without_guests
@@ -31,6 +24,8 @@ from tests.lab.setup import CONFIG
 pytestmark = pytest.mark.hours
 
 SOON = 30.0  # seconds
+WATCHED = 9.0  # seconds: three deadtimes
+STEP = "install 0.10 on node2"
 CRITICAL = 2  # of kc-check
 *OLDER, LAST = package.RELEASED
 GUESTS = ("web1", "web2")
@@ -256,32 +251,30 @@ def test_older_pair_upgrades_by_way_of_the_last_release_on_both_nodes(pair: Cont
 @pytest.mark.parametrize("commit", ["26c90a7", "ab627d72", "ef8c5f74"], ids=["0.1", "0.6", "0.8"])
 def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_that_has_the_last_release(
         pair: ContainerPair) -> None:
-    """Only node1 is stopped and upgraded. Its guest waits on node2."""
+    """Only node1 is stopped and upgraded. Then each node runs its own guest."""
     def has_alarm() -> bool:
-        return "install 0.10 on node2" in pair.run("node1", "kc-status", check=False).stdout
+        return STEP in pair.run("node1", "kc-status", check=False).stdout
 
-    migrate(pair, "web1", "node1")
-    pair.wait(lambda: runs(pair, "web1", "node2"), SOON, "web1 has left node1")
     began = time.monotonic()
     upgrade_stopped(pair, ["node1"])
-    pair.wait(has_alarm, 2 * SOON, "node1 names the step")
-    pair.wait(lambda: "lan=steady" in state_file(pair, "node1", "links"), SOON, "node1 could take guests")
+    pair.wait(has_alarm, SOON, "node1 names the step")
+    pair.wait(lambda: runs(pair, "web1", "node1"), SOON, "web1 has booted")
+    mark(pair, "node1", "web1")
     assert pair.run("node1", "kc-check", check=False).returncode == CRITICAL
-    for node in NODES:
-        run_failover_once(pair, node)
-        assert not state_file(pair, node, "decision").startswith("all")
-    assert state_file(pair, "node1", "decision").startswith("hold")
-    pair.run("node2", "kc-migrate --timeout 10 web1 || true", 60)
-    for vm in GUESTS:
-        assert {dot.node for dot in pair.dots(vm).after(began)} == {"node2"}
+    assert STEP in pair.nodes["node1"].run("! kc-migrate web1").stderr
+    watched = time.monotonic()
+    while time.monotonic() < watched + WATCHED:
+        assert state_file(pair, "node1", "decision").startswith("hold")
+        assert state_file(pair, "node2", "decision").startswith(("hold", "home"))
 
     install(pair, "node2", LAST)
     wait_until_ready(pair)
     assert not has_alarm()
-    migrate(pair, "web1", "node2")
+    assert_undisturbed(pair, watched)
     for vm in GUESTS:
-        assert marked(pair, VMS[vm].home, vm), f"{vm} has booted"
+        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
         assert_no_write_lost(pair, vm, other(VMS[vm].home))
+    migrate(pair, "web1", "node1")
 
 
 def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_in_the_upgrade_of_the_stopped_pair() -> None:

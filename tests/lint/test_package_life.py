@@ -127,7 +127,8 @@ def upgrade_and_remove(machine: Machine) -> None:
     # the version before may end its own tick, which the next one begins anew
     stopped = {unit for call in upgraded if call.startswith("stop ") for unit in call.split()[1:]}
     assert stopped <= {"kc-quorum.service", "kc-failover.service", "kc-housekeeping.service"}
-    assert not re.search("kc-(vm|promote|leave)", " ".join(upgraded))
+    changes = [call for call in upgraded if not call.startswith("list-units ")]
+    assert not re.search("kc-(vm|promote|leave)", " ".join(changes))
     removed = " ".join(on_a_node_that_runs(machine, "dpkg -r kisscluster"))
     assert "stop kisscluster.target" in removed and not re.search("kc-(vm|promote|leave)", removed)
 

@@ -160,7 +160,7 @@ class Run:
     USB = RunFolder("local/usb").by("kc_rehearse")  # why a guest's USB device is not usable here
     LISTENS = RunFolder("listens").by("kc_rehearse")  # the ports that it found for a guest
     RETRIED = RunFolder("retried").by("kc_rehearse")  # touched when it lets a failed guest start again
-    MEMORY = RunFile("local/memory").by("traits accept_overcommit")  # this node's room for guests
+    MEMORY = RunFile("local/memory").by("traits")  # this node's room for guests
     AUTH = RunFolder("local/auth").by("traits")  # a short digest of DRBD's secret
     MAC = RunFolder("local/mac").by("traits")  # of the LAN's interface
     MTU = RunFolder("local/mtu").by("traits")  # by bridge
@@ -273,9 +273,9 @@ class Var:
     SNAPSHOT = VarFolder("snapshot").by("kc_snapshot snapshot_service", durable=True)  # its time, state and folder
     SCREEN = VarFolder("screen").by("boot_screens")
 
-    # The lack of memory that an upgrade from 0.3 or older has found
-    ACCEPTED_GUESTS = VarFolder("overcommit/guests").by("accept_overcommit", durable=True)  # MiB and processors
-    ACCEPTED_MEMORY = VarFile("overcommit/memory").by("accept_overcommit", durable=True)  # this node's MiB for guests
+    # The lack of memory that an earlier upgrade from 0.3 or older has found. Nothing creates these files any more.
+    ACCEPTED_GUESTS = VarFolder("overcommit/guests")  # MiB and processors
+    ACCEPTED_MEMORY = VarFile("overcommit/memory").by("", durable=True)  # the MiB for guests; its removal is synced
 
     # The other tools. TOLD is not durable, because a failover may need the disk.
     TOLD = VarFolder("told").by("alarm_state")  # each alarm's last notification, its causes, and the hooks that owe it

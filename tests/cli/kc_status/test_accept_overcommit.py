@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.kc_status.memory_site import GIB, call, configure, memory_problems, set_up_site
+from tests.cli.kc_status.memory_site import GIB, call, memory_problems, set_up_site
 from tests.cli.node import FakeNode
 
 pytestmark = pytest.mark.long

@@ -224,7 +224,6 @@ def install() -> None:
             real = getattr(home, name)
             others = [module.__name__ for module in list(sys.modules.values()) if module is not home
                       and module.__name__.startswith("kisscluster.") and real in vars(module).values()]
-            others = [other for other in others if not other.startswith("kisscluster.see.")]  # only Ansible uses these
             assert not others or patch is digest, f"{home.__name__}.{name}: imported by its name in {others}"
             setattr(home, name, patch)
             _replaced.append((home, name, real))

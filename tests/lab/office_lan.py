@@ -68,9 +68,9 @@ def assert_works(pair: Pair, wanted: set[str], seconds: float, node: str = "node
     assert not wanted - what_works(pair, node), pair.run(node, "ip address; ip route; journalctl -b -n 30").stdout
 
 
-def assert_is_a_node(pair: Pair, port: str, address: str = PRODUCTION["node1"], node: str = "node1") -> None:
+def assert_is_a_node(pair: Pair, port: str, address: str = PRODUCTION["node1"]) -> None:
     """Only the bridge has the LAN's address, and its port has none, even if udev's call of ifup comes last."""
-    pair.run(node, f"ifup --force --allow=hotplug {port}", 120, check=False)
-    shown = pair.run(node, f"ip -oneline address show scope global; ip -oneline link show {port}").stdout
+    pair.run("node1", f"ifup --force --allow=hotplug {port}", 120, check=False)
+    shown = pair.run("node1", f"ip -oneline address show scope global; ip -oneline link show {port}").stdout
     assert re.findall(rf"(\S+) +inet {address}/", shown) == ["br0"], shown
     assert " master br0 " in shown and " inet 10.0.0." in shown and not re.search(rf" {port} +inet", shown), shown

@@ -124,3 +124,4 @@ def test_upgrade_of_a_running_node_is_refused_if_it_or_its_heard_peer_is_older_t
                           env={**os.environ, "KC_RUN_DIR": str(tmp_path)}, check=False)
     assert done.returncode == bool(reason)
     assert f"not upgraded: {reason}," in done.stderr if reason else not done.stderr
+    assert ("gone for good" in done.stderr) is reason.startswith("the peer")

@@ -47,10 +47,17 @@ def peer_version() -> str:
         return "0.1" if (PEER / "fit").exists() else ""  # 0.1 reports no version
 
 
+def peer_refusal(module: AnsibleModule, node: str, peer: str) -> list[str]:
+    """kc-heartbeat keeps the version of a dead peer."""
+    lines = refusal(module, peer, peer_version())
+    way_out = f"If that {peer} is gone for good, restart kc-heartbeat.service on {node}, which then forgets it."
+    return [*lines, way_out] if lines else []
+
+
 def check(module: AnsibleModule, node: str, peer: str, upgrades_stopped: bool) -> list[str]:
     version = installed(module)
     if version and is_running(module):
-        return refusal(module, node, version) or refusal(module, peer, peer_version())
+        return refusal(module, node, version) or peer_refusal(module, node, peer)
     return [] if upgrades_stopped else refusal(module, node, version)
 
 

@@ -162,7 +162,7 @@ ALARMS = {
     "duplicate:other": Row(WARNING, "another machine has the names and the secret of this pair: {machines}", "",
         "switch it off"),
     "unsupported:peer": Row(CRITICAL, "{reason}", f"apt install ./kisscluster_{OLDEST_PEER}_all.deb",
-        "copy that package to the node first; its installation stops no guest"),
+        "that stops no guest; /usr/share/doc/kisscluster/upgrade.md shows how to build that package"),
     "version:differs": Row(WARNING, "the nodes run different versions of KISScluster: {mine} on this node, "
         "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb",
         "copy that package to the node first, or take it from your repository: apt update && apt install kisscluster",

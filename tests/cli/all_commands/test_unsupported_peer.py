@@ -44,11 +44,19 @@ def test_maintenance_does_not_hide_the_step(node):
     assert any(STEP in shown["text"] for shown in problems(node))
 
 
-def test_guest_that_is_down_waits_for_the_upgrade(node):
+def test_guest_that_is_down_waits_for_the_upgrade_or_a_typed_start(node):
     node.facts({"local/running/web1": None})
     node.drbd("web1", "Connected Secondary/Secondary UpToDate/UpToDate r")
     assert ":web1" not in node.call("kc-failover").stdout
-    assert any("nothing is started until node2 is upgraded" in shown["text"] for shown in problems(node))
+    [shown] = [shown for shown in problems(node) if shown["topic"] == "down"]
+    assert "by itself until node2 is upgraded" in shown["text"] and shown["command"] == "kc-vm-start web1"
+
+
+def test_guest_that_the_peer_leaves_to_this_node_is_started_by_hand(node):
+    node.facts({"peer/local/standby": "yes 1", "peer/local/running/web2": None})
+    node.drbd("web2", "Connected Secondary/Secondary UpToDate/UpToDate r")
+    assert any("node2 is in standby" in shown["text"] for shown in problems(node))
+    assert "start kc-vm@web2.service" in node.call("kc-vm-start", "-n", "web2", SYSTEMD_EXEC_PID="").stdout
 
 
 @pytest.mark.parametrize("flag", ["local/standby", "peer/local/standby"])

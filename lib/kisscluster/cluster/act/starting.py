@@ -148,6 +148,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     node, facts = facts_of(local, vm)
     decision = decide(node).kind
     here = is_first_choice(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
+    here |= bool(node.unsupported) and node.peer.unfit  # it does not hold, and leaves its guests to this node
     is_for_peer = facts.peer.running or facts.moving or not here
     left_behind = facts.me if is_for_peer else facts.peer
     if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):

@@ -32,6 +32,10 @@ def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Pr
     if node.stale:
         stale = problem("facts:stale", reason=node.stale)
         return [stale._replace(command=fix or stale.command)]
+    if node.unsupported and node.alive:  # the refusal must not hide the pair's other problems
+        others = node._replace(peer_version="")
+        refusal = problem("unsupported:peer", there=PEER, reason=node.unsupported)
+        return [refusal, *pair_problems(others, decide(others))]
     out = _of_decision(node, decision)
     if not decision.alarm and node.alive and not node.peer.fit:
         out.append(_unfit(node.peer, PEER, ": it could not take over now"))
@@ -174,12 +178,13 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = "this node can start nothing now"
     if node.me.leaving and not node.alive:
         pending = LEAVING
-    if node.unsupported:
-        pending = "nothing is started until the peer is upgraded"
     if not node.links.member:
         pending = DUPLICATE
     if problem("split:disputed", vm.name) in _copies(node, vm):
         return problem("down:pending", vm.name, reason="it waits until you choose a copy", advice="")
+    if node.unsupported and not pending:
+        reason = "it does not start by itself until the peer is upgraded"
+        return problem("down:pending", vm.name, reason=reason, advice="")._replace(command=f"kc-vm-start {vm.name}")
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
     waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits

@@ -46,6 +46,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu
 
 SLOWEST_SHUTDOWN = 3600.0  # seconds after that in which a power-off is not the guest's own wish; updates take long
+LOOK_INTERVAL = 2.0  # seconds between two checks whether a guest that shuts down also runs on the peer
 JOURNAL_WINDOW = 60.0  # seconds; how far back the journal is searched for the last start
 # exit statuses of kc-vm-start (something is missing) and setpriv(1) (cannot run QEMU); the first of systemd's own
 NEVER_RAN, FIRST_SYSTEMD_STATUS = (str(int(Exit.UNAVAILABLE)), "126", "127"), 200
@@ -88,14 +89,15 @@ def end_qemu(call: Call, vm: Resource) -> int:
         return kill(call, vm.name, process)  # it never ran here; `quit` would flush a disk that may be frozen
     timeout = shutdown_timeout(call, vm)
     notify(f"EXTEND_TIMEOUT_USEC={int((timeout + STOP_MARGIN) * 1e6)}")
-    end = clock.monotonic() + timeout
-    asked = timeout > 0 and ask_agent(call, vm.name)
-    while clock.monotonic() < end:
-        if not asked:
+    begun = clock.monotonic()
+    press_at = begun + BUTTON_INTERVAL if timeout > 0 and ask_agent(call, vm.name) else begun
+    while (now := clock.monotonic()) < begun + timeout:
+        if now >= press_at:
             send_command(call, vm.name, "system_powerdown")
-        asked = False
-        if process.gone(min(BUTTON_INTERVAL, end - clock.monotonic())):
+            press_at = now + BUTTON_INTERVAL
+        if process.gone(min(LOOK_INTERVAL, begun + timeout - now)):
             return Exit.OK
+        timeout = shutdown_timeout(call, vm)  # the peer's report may have been void at the first look
     warn_of_timeout(call, vm.name, timeout)
     return cut_power(call, vm.name, process)
 

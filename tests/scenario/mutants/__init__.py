@@ -182,6 +182,8 @@ MUTANTS = [
         "cluster.decide.sync_marks.is_mirrored": answers(lambda over, me, *_: over and me.same)}),
     Mutant("12-claim-against-a-primary", "a node claims a disk that is primary or ahead on the peer", {
         "cluster.decide.facts.VmFacts.peer_primary": answers(lambda primary, vm: primary and vm.connected)}),
+    Mutant("12-a-start-beside-a-stalled-heartbeat", "a guest is taken from a peer that still answers ARP", {
+        "cluster.decide.safety_rules.runs_unheard": NO}),
     Mutant("13-ahead-without-a-second-check", "ahead is written without the second check", {
         "cluster.act.markers.mark_ahead": becomes(marked)}),
     Mutant("14-the-peers-flag-always-wins", "the peer's flag wins, even with the lower counter", {

@@ -107,7 +107,7 @@ class NoHarm:
         disk = self.world.mirrors[vm].sides[machine.name].drbd()
         was_overtaken = disk and disk.waiting and self._seemed_dead(machine.name)  # it cannot even read its boot sector
         is_excused = vm in self.ordered or self._seemed_dead(machine.peer) or was_overtaken
-        if twin and twin.status != "inmigrate" and not (is_excused or self._is_unheard_without_a_disk(twin)):
+        if twin and twin.status != "inmigrate" and not is_excused:
             self._violated(f"{vm} boots on {machine.name}, though its memory is on a node that answers")
         self.boots[vm] = self.world.now
         if not any(stopped(each, vm) for each in self.world.machines.values() if each.on):
@@ -132,12 +132,6 @@ class NoHarm:
         # Exception "silence"
         machine, silent = self.world.machines[node], self.truth.silent[node]
         return not machine.on or silent.seconds(PASSING) >= machine.config.deadtime - 2 * machine.config.interval
-
-    def _is_unheard_without_a_disk(self, guest: Guest) -> bool:
-        # Exception "silence"
-        config, disk = guest.machine.config, guest.side.drbd()
-        is_unheard = self.truth.heart_stands[guest.machine.name].seconds(KNOWN) >= config.deadtime - 2 * config.interval
-        return is_unheard and disk is not None and disk.frozen and disk.disk not in GOOD
 
     def _has_just_booted(self, node: str) -> bool:
         # Exception "news"

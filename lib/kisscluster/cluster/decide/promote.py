@@ -4,11 +4,11 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import PING, STALL, START, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
-from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure
+from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure, runs_unheard
 
 UNFINISHED = "its disks are being overwritten, or are partly overwritten"
 NO_GOOD_COPY = "the copy of its disk on this node is not up to date"
@@ -56,7 +56,7 @@ def verdict_for_tools(node: NodeFacts, vm: VmFacts) -> Verdict:
         return Verdict(Promotion.WAIT, "its disk on this node is missing: see kc-status")
     if drbd is None:
         return Verdict(Promotion.WAIT, "its DRBD disk is not up on this node")
-    return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd.disk)
+    return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd)
 
 
 def _connected(vm: VmFacts) -> Verdict:
@@ -70,12 +70,12 @@ def _connected(vm: VmFacts) -> Verdict:
     return Verdict(Promotion.GO, "connected, the peer is secondary")
 
 
-def _disconnected(node: NodeFacts, vm: VmFacts, disk: str) -> Verdict:
+def _disconnected(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Verdict:
     """A living peer must have reported since the last change here: it may be primary, or also ahead."""
-    if disk not in GOOD_DISK:
-        state = "has failed" if disk in FAILED_DISK else "lacks what the peer wrote last"
+    if drbd.disk not in GOOD_DISK:
+        state = "has failed" if drbd.disk in FAILED_DISK else "lacks what the peer wrote last"
         return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
-    if vm.peer_primary and node.alive:
+    if (vm.peer_primary and node.alive) or runs_unheard(node, vm):
         return Verdict(Promotion.REFUSE, "the disks are not connected, and the peer uses its own")
     heard = not node.alive or vm.peer.has_reported
     if heard and may_go_alone(node, vm):

@@ -165,6 +165,16 @@ def may_go_alone(node: NodeFacts, vm: VmFacts) -> bool:
     return vm.me.ahead or peer_yielded(node, vm) or by_death(node, vm)
 
 
+def runs_unheard(node: NodeFacts, vm: VmFacts) -> bool:
+    """The peer last reported the guest as running, and its machine shows life. A start here would reset it.
+
+    Once this node has continued alone, DRBD calls the other copy Outdated, and that reset is due anyway.
+    """
+    shows_life = node.links.trace and not (node.alive or node.proven)
+    has_taken_over = vm.me.drbd is not None and vm.me.drbd.peer_disk == "Outdated"
+    return vm.last_report.running and shows_life and not has_taken_over
+
+
 def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     """A current report shows that the peer has continued without us. Our frozen writes must never reach the disk."""
     report_is_current = node.alive and not node.stale

@@ -2,6 +2,7 @@
 
 from kisscluster.base.run import Completed, Runner
 
+FENCE = "kc-fence.service"
 SANDBOX_SCOPE = "kc-prove.scope"  # the boot test runs here
 NOT_LOADED = 5  # exit status of systemctl
 

@@ -207,8 +207,7 @@ class Deadlines:
             has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
             # Exception "stays off"
             awaits_boot = machine.units.leaving and self.world.truth.beats[machine.peer].seconds(BOOT)
-            was_stopping = self.world.truth.was_stopping(node)
-            may_wait = has_flag(machine, "maintenance") or (self.world.fences and (awaits_boot or was_stopping))
+            may_wait = has_flag(machine, "maintenance") or (self.world.fences and awaits_boot)
             if knows and has_quorum and not may_wait and not self._death_is_in_doubt():
                 return node
         return ""

@@ -243,8 +243,6 @@ class NoHarm:
         limit = machine.boot_time + HELPS
         # Exception "stays off"
         was_leaving = peer.units.target_stopping and peer.units.leaves_at + MARKED < moment - took
-        if self.truth.was_stopping(peer.name):
-            return
         guests = [vm for vm in world.mirrors if was_leaving or peer.run.peek(f"even/{vm}") is not None]
 
         def check() -> None:

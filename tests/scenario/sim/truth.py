@@ -117,11 +117,6 @@ class Truth:
         hangs = any(side.backing.hangs for side in self.world.machines[node].sides())
         return hangs and self.disk_hangs[node].lasted > HANG_KNOWN  # Exception "news"
 
-    def was_stopping(self, node: str) -> bool:
-        """Its shutdown already stopped the guests when it could know of its peer's silence."""
-        machine = self.world.machines[node]
-        return machine.units.stops_at < self.world.now - self.silent[machine.peer].lasted + KNOWN
-
     def disturbed(self) -> None:
         self.last_fault = self.world.clock.now
 

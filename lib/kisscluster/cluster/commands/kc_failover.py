@@ -8,7 +8,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run, Var
-from kisscluster.base.systemd import enqueue, unit
+from kisscluster.base.systemd import FENCE, enqueue, unit
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.decision_report import report_decision
 from kisscluster.cluster.act.flags import clear_failure, request_migration
@@ -50,7 +50,6 @@ UNITS = {
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 LEAVE_TICK, LEAVE_TICK_INTERVAL = "kc-leave-tick.service", 10.0
 NOTIFY, LEAVE_NOTIFY_INTERVAL = "kc-notify.service", 30.0
-FENCE = "kc-fence.service"
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -309,9 +308,6 @@ def leave(call: Call) -> int:
         clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names(Run.PROGRESS) else LEAVE_INTERVAL)
     call.remove(call.run, Run.LEAVE_DEADLINE)
     local = load_node(call)
-    node = state_files.node_facts(local)
-    if decide(node).fence and fencing_helps(local, node):  # a frozen guest could not shut down
-        enqueue(call.runner, "start", [FENCE])
     disconnect_disks(call, local, known_vms(local)[0])
     if not idle:
         call.refuse("the guests have not left this node in time")

@@ -9,11 +9,13 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Resource
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.systemd import FENCE, enqueue
 from kisscluster.cluster.act.markers import claim, mark_ahead
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.arguments import checked_vm_name, load_node, vm_or_unknown
 from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
+from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.decide.safety_rules import is_incomplete
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -56,6 +58,9 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
         resync_skipped(call, local, vm.name)
     if code == Step.WAIT:
         claim(call, local, vm)
+        if node.me.leaving and decide(node).fence:  # late in a shutdown, no kc-failover runs any more
+            enqueue(call.runner, "start", [FENCE])
+            clock.sleep(local.config.interval)
     return code
 
 

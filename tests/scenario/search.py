@@ -34,6 +34,7 @@ PLANNED = 0.15  # of the other runs: planned work alone
 FAILED_DISK = 0.2  # of the rest: a guest leaves its failed disk
 OLD_INSTANCE = 0.3  # of those: its node falls silent, and returns when the guest has ended on the peer
 LATE_DISKS = 0.2  # of the runs that are left: a boot does not find the guests' disks
+PARTED_LAN = 0.1  # of the rest, at a site: the LAN parts the nodes before a second fault
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -86,6 +87,8 @@ class Searcher:
             found = self.from_a_failed_disk(at_site)
         elif self.rng.random() < LATE_DISKS:
             found = self.with_late_disks(at_site)
+        elif at_site and self.rng.random() < PARTED_LAN:
+            found = self.on_a_parted_lan()
         else:
             found = self.at_a_site() if at_site else self.on_a_small_pair()
         self.owed += (spent() - before) * (self.at_sites - at_site)
@@ -113,6 +116,9 @@ class Searcher:
         if rng.random() < 0.3:
             return self.on_servers(steps, base, lag)
         return self.attempt(steps, rng.getrandbits(32), lag, base)
+
+    def on_a_parted_lan(self) -> Found | None:
+        return self.on_servers(episodes.parted_lan(self.rng, random_faults.EVERY_MOVE), self.rng.choice(list(SITES)))
 
     def at_a_site(self) -> Found | None:
         rng = self.rng

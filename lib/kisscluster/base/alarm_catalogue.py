@@ -117,7 +117,7 @@ ALARMS = {
         "check the cable and the card at each end: until it is back, guests write to one node only",
         topic=LINK._replace(until=("resync",))),
     "production:down": Row(WARNING, reasons.LAN_DOWN, "",
-        "check the switch and its cables: if the storage link also fails, both nodes may run all guests", topic=LINK),
+        "check the switch and its cables: until then, a node's death may need you for its failover", topic=LINK),
     "production:same_mac": Row(WARNING, "both nodes have the MAC address {mac} on the LAN, so the switch confuses them",
         "cat /etc/machine-id; grep -rsi {mac} /etc/network /etc/systemd/network /etc/NetworkManager /etc/netplan",
         "a cloned system disk causes that: see `production` in /usr/share/doc/kisscluster/trouble.md"),

@@ -176,6 +176,8 @@ MUTANTS = [
         "cluster.heartbeat.contest.Contest.unbroken": answers(lambda _, contest: not contest.doubts)}),
     Mutant("09-a-short-gap-cancels-a-failover", "the limit for an older peer always holds", {
         "cluster.heartbeat.contest.Terms.max_gap": answers(lambda _, terms: terms.deadtime / 2)}),
+    Mutant("09-both-win-on-a-parted-lan", "the ping address still votes for both nodes after the LAN has parted them", {
+        "cluster.heartbeat.liveness.Liveness._update_parted": becomes(lambda heart, now, network, lan: None)}),
     Mutant("10-ahead-is-written-afterwards", "the marker ahead comes after the first write", {
         "cluster.act.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
     Mutant("11-ahead-stays-on-half-a-copy", "the marker ahead stays on a copy that is being overwritten", {

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 EVERY = 0.2  # seconds between two looks
 BLIND = 1.0  # seconds of the one double fault that cannot be survived without fencing
+PARTED = 5.5  # seconds after which a parted LAN and a later fault are no such double fault
 IDLE = 8.0  # seconds in which a guest must start if it can
 FROZEN = 12.0  # seconds in which writes resume if the peer yields; a lost handler is noticed after 6
 STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
@@ -41,6 +42,8 @@ class Deadlines:
         self.permissions = Permissions(world)
         self.strict = False  # at the nominal pace only
         self.blind = 0.0
+        self.parted = 0.0  # seconds for which the nodes could see that the LAN parts them
+        self.was_parted = False  # node2 may have seen that, and has not heard node1 there since
         self.idle: dict[str, float] = {}  # VM: since when it could run
         self.frozen: dict[str, float] = {}
         self.lost: dict[str, float] = {}  # node: since when it reaches nobody on the LAN
@@ -57,7 +60,8 @@ class Deadlines:
         if not self.hear_each_other():
             self.heard = world.now
         self.blind = self.blind + EVERY if world.is_split() else 0.0
-        if self.blind > BLIND:
+        self._look_at_lan()
+        if self.blind > BLIND and self.parted < PARTED:
             world.judge.excuse()  # Exception "split"
         if world.judge.excused:
             return
@@ -86,6 +90,15 @@ class Deadlines:
                 self._stopping(world.machines[node], vm)
         for node in NODES:
             self._wakes(world.machines[node])
+
+    def _look_at_lan(self) -> None:
+        world, wires = self.world, self.world.networks
+        both_see = all(works(world.machines[node]) and wires.answered_in_time(node) for node in NODES)
+        if wires.path("node1", "node2", "production") and world.machines["node1"].on:
+            self.parted, self.was_parted = 0.0, False
+        elif wires.hear_each_other("storage") and all(machine.on for machine in world.machines.values()):
+            self.parted = self.parted + EVERY if both_see else 0.0
+        self.was_parted |= self.parted > HEARD
 
     def _bound(self, since: dict[str, float], name: str, limit: float, where: str, what: str) -> None:
         if not where:
@@ -189,6 +202,7 @@ class Deadlines:
     def _sound(self, node: str) -> bool:
         machine = self.world.machines[node]
         held = (machine.var.peek("words/maintenance") or "").startswith("yes")
+        held |= node == "node2" and self.was_parted  # Exception "doubt"
         return self._well(node) and self.world.networks.answered_in_time(node) and not held
 
     def _death_is_in_doubt(self) -> bool:

@@ -102,6 +102,19 @@ def double_fault(rng: random.Random) -> list[Draw]:
     return in_order(list(zip((0.0, about(rng, APART[:-2])), lines, strict=True)))
 
 
+def parted_lan(rng: random.Random, moves: list[Move]) -> list[Draw]:
+    """The LAN parts the nodes, and later the storage link or a node fails. Often a third fault comes on top."""
+    node, later = rng.choice(NODES), about(rng, (8.0, 15.0, 62.0))
+    second = rng.choice((Move("unplug node1 storage", "plug node1 storage"),) * 3
+                        + (Move(f"power off {node}", f"power on {node}"), Move(f"hang {node}", f"wake {node}")))
+    timed = episode(rng, Move("part production", "join production"), later + about(rng, LASTS))
+    timed += [(later + time, line) for time, line in episode(rng, second, about(rng, LASTS))]
+    if rng.random() < 0.4:
+        begin, third = rng.uniform(0.0, 2 * later), rng.choice(rng.choice(by_kind(moves)))
+        timed += [(begin + time, line) for time, line in episode(rng, third, about(rng, LASTS))]
+    return in_order(timed)
+
+
 def failed_disk(rng: random.Random, moves: list[Move]) -> list[Draw]:
     """web1 leaves its failed disk. A second fault comes in any phase of that migration, and may pass."""
     steps = [Draw(0.0, 0, 0.0, "fail disk node1 web1")]

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from tests.scenario.sim.deadlines import stopped
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import NARROW, RECENT, Guest
-from tests.scenario.sim.permissions import GOOD
 from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_awake, is_closed, stall, works
 
 if TYPE_CHECKING:

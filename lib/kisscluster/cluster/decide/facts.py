@@ -18,8 +18,9 @@ FLAGS = dict.fromkeys(("storage", "production", "ping", "trace"), UP_DOWN)
 FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip": UP_DOWN, "production_ip": UP_DOWN}
 RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
 FLAGS |= RARE
-# Why a node may have missed that its peer continued alone: no ping was answered, it stalled, or kc-heartbeat started
-PING, STALL, START = "ping", "stall", "start"
+# Why a node may have missed that its peer continued alone: no ping was answered, it stalled, kc-heartbeat started,
+# or the LAN had parted the nodes
+PING, STALL, START, PARTED = "ping", "stall", "start", "parted"
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
@@ -55,7 +56,7 @@ class Links(NamedTuple):
     production_ip: bool = True
     secret: bool = True  # False: the peer is silent, and its machine uses another secret
     member: bool = True  # False: machines with the pair's secret take another machine for this node
-    gap: str = ""  # PING, STALL or START, while the peer is silent and `unbroken` is false
+    gap: str = ""  # PING, STALL, START or PARTED, while the peer is silent and `unbroken` is false
     gap_seconds: float = 0.0  # the length of the gaps that have ended; 0 if unknown
 
     @property

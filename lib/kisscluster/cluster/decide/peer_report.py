@@ -1,6 +1,6 @@
 """What still counts of the last report of a peer that is no longer heard. Its files stay, possibly for days."""
 
-from kisscluster.cluster.decide.facts import Copy, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import PARTED, Copy, NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import by_death
 
 
@@ -19,8 +19,9 @@ def still_valid(node: NodeFacts, vm: VmFacts) -> Copy:
 
 
 def may_run_cut_off(node: NodeFacts, vm: VmFacts) -> bool:
-    """A peer that is only cut off seems dead. Its guest freezes, unless it continues without our copy."""
-    continues_alone = vm.me.yields or (vm.may_run_there and vm.me.disk != "UpToDate")
+    """A peer that is only cut off seems dead. Its guest freezes, unless it continues without our copy, or has won."""
+    may_have_won = node.links.gap == PARTED and not vm.me.ahead
+    continues_alone = may_have_won or vm.me.yields or (vm.may_run_there and vm.me.disk != "UpToDate")
     return node.dead and not node.proven and continues_alone
 
 

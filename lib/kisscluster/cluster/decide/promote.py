@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
-from kisscluster.cluster.decide.facts import PING, STALL, START, Links, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import PARTED, PING, STALL, START, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
 from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure, runs_unheard
@@ -94,6 +94,8 @@ def describe_gap(links: Links) -> str:
     length = f" for {links.gap_seconds:.1f} s" if links.gap_seconds else ""
     if links.gap == START:
         return "this node or its kc-heartbeat has started, and has not heard the peer's state since"
+    if links.gap == PARTED:
+        return "the LAN between the nodes was already down when the peer fell silent"
     if links.gap == PING and not links.ping:  # the length lacks the gap that still lasts
         return "pings got no answer when the peer fell silent, and get none now"
     causes = {PING: "pings got no answer", STALL: "this node stalled"}

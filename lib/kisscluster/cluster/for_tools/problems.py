@@ -3,7 +3,7 @@
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
-from kisscluster.cluster.decide.facts import CONFIGURE, NEW, START, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, NEW, PARTED, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import describe_gap, may_promote
@@ -109,7 +109,8 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
         if not has_started:
-            loss = "only what it wrote alone after that gap began: nothing if it died at once"
+            since = "since then" if node.links.gap == PARTED else "after that gap began"
+            loss = f"only what it wrote alone {since}: nothing if it died at once"
         reason = describe_gap(node.links)
         return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back,
                        caution=caution)

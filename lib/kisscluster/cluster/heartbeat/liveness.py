@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Links
+from kisscluster.cluster.decide.facts import GONE, LOST, NEW, PARTED, STEADY, Links
 from kisscluster.cluster.heartbeat.contest import Contest, Terms
 from kisscluster.cluster.heartbeat.gap_log import GapLog
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Identity
@@ -93,6 +93,8 @@ class Liveness:
         self.silent_since: float | None = now
         self.drbd_connected = False
         self.traced = False
+        self.gives_way = False  # this is the node that must not win while the LAN parts the nodes
+        self.parted = False  # both reach the ping address, but do not hear each other on the LAN
         self.started = now  # start of this run, or end of the last stall
         self.looped = now
         self.contest = Contest(now, self._terms())
@@ -130,6 +132,7 @@ class Liveness:
             self.identity.sources[network] = sender
         if payload.first == "":  # this slice has the facts about the node itself
             path.voice = NEVER if payload.facts.get(Run.LAN) in (LOST, GONE) else now
+        self._update_parted(now, network, payload.facts.get(Run.LAN))
         if path.voice == now or echo in self.sent:
             self.contest.hear(now)
         if echo < self.floor:
@@ -160,6 +163,14 @@ class Liveness:
         since = self.started + FORWARDING_DELAY if self.lan_since is None else self.lan_since
         listened = now - since >= self.times.deadtime
         return self.identity.recognise(now, payload, sender, arrived, hears_us or listened)
+
+    def _update_parted(self, now: float, network: str, peers_lan: str | None) -> None:
+        """A peer reports a lost LAN within a deadtime and two intervals. Only a heartbeat on the LAN ends this."""
+        if network == "production":
+            self.parted = False
+        elif self.lan_since is not None and peers_lan in (STEADY, NEW):
+            since = max(self.lan_since, self.paths["production"].arrived, self.paths[FRAMES["production"]].arrived)
+            self.parted |= now - since > self.contest.terms.peer_deadtime + 2 * self.contest.terms.peer_interval
 
     def _record_contact(self, now: float, echoed: float) -> None:
         """Count contact from when we sent the echoed datagram: a node that can only receive is dead to its peer.
@@ -272,6 +283,7 @@ class Liveness:
             self.contest.hear(now)
         # An unsupported peer that reports no interval takes over without a contest, so it may always have won
         self.contest.doubts |= Run.INTERVAL not in self.reported
+        self.contest.doubts |= self.parted and self.gives_way  # both could win, so only one may
         self.contest.judge(now)
         self.gaps.loop(now)
 
@@ -370,6 +382,8 @@ class Liveness:
 
     def links(self, now: float) -> Links:
         gap, gap_seconds = ("", 0.0) if self.unbroken or self.alive(now) else self.gaps.doubt()
+        if gap and self.parted and self.gives_way:
+            gap, gap_seconds = PARTED, 0.0
         return Links(
             storage=self.up(now, "storage"),
             production=self.up(now, "production"),

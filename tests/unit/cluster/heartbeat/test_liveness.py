@@ -259,6 +259,24 @@ def test_contact_is_restored_only_after_all_parts_of_a_split_heartbeat_have_arri
     assert cut_off.unbroken
 
 
+@pytest.mark.parametrize(("seconds", "peers_lan", "switch", "heals", "takes_over"), [
+    (600, "steady", True, False, False), (5, "new", True, False, False), (600, "steady", True, True, True),
+    (3.5, "steady", True, False, True), (60, "gone", True, False, True), (60, "new", False, False, True),
+], ids=["parted", "just parted", "joined again", "cable just pulled", "cable pulled", "own port is late"])
+def test_node_that_gives_way_takes_over_unless_the_lan_had_parted_the_nodes(
+        seconds: float, peers_lan: str, switch: bool, heals: bool, takes_over: bool) -> None:
+    pair = TwoNodes.healthy()
+    pair.nodes["node2"].gives_way = True
+    pair.local["node1"], pair.unanswered = {"local/lan": peers_lan}, set() if switch else {"node2"}
+    pair.cut = {(name, "production") for name in pair.nodes}
+    pair.step(seconds)
+    pair.unanswered, pair.cut = set(), set() if heals else pair.cut
+    pair.step(1 if heals or not switch else 0)
+    pair.step(6, stalled="node1", tick=0.2)
+    links = pair.nodes["node2"].links(pair.now)
+    assert (links.unbroken, links.gap) == ((True, "") if takes_over else (False, "parted"))
+
+
 def with_a_winner() -> TwoNodes:
     """node2 is isolated, and node1 has won."""
     pair = TwoNodes.healthy()

@@ -17,10 +17,11 @@ from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.decide.safety_rules import is_incomplete
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 LOCK_TIMEOUT = 5.0  # seconds for an earlier handler of the same resource to exit
+FENCE_INTERVAL = 10.0  # seconds between two requests for a fencing
 REASONS = {
     DrbdAnswer.OUTDATED: "the peer's copy is behind ours",
     DrbdAnswer.UNREACHABLE: "the peer is dead and both copies were the same",
@@ -58,18 +59,23 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
         resync_skipped(call, local, vm.name)
     if code == Step.WAIT:
         claim(call, local, vm)
-        if node.me.leaving and decide(node).fence:  # late in a shutdown, no kc-failover runs any more
-            enqueue(call.runner, "start", [FENCE])
-            clock.sleep(local.config.interval)
     return code
+
+
+def request_fencing(call: Call, local: LocalNode) -> bool:
+    """Once a shutdown stops the guests, no kc-failover runs any more. Return true if a fencing was queued."""
+    is_late = local.run.has(Run.LEAVING) and not local.run.has(Run.LEAVE_DEADLINE)
+    return is_late and decide(state_files.node_facts(local)).fence and not enqueue(call.runner, "start", [FENCE]).status
 
 
 def until_answered(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> DrbdAnswer:
     """A frozen primary waits without a time limit: the kernel asks only once, and a wrong answer loses data."""
-    last_error = ""
+    last_error, fence_at = "", 0.0
     while True:
         try:
             code = answer_now(call, local, vm, promoting)
+            if code == Step.WAIT and clock.monotonic() >= fence_at and request_fencing(call, local):
+                fence_at = clock.monotonic() + FENCE_INTERVAL
         except OSError as error:
             if last_error != error_text(error):
                 last_error = error_text(error)

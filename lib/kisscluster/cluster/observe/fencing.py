@@ -14,9 +14,11 @@ def fencing_helps(local: LocalNode, node: NodeFacts, has_begun: bool = False) ->
     """A frozen disk counts even if its guest's configuration cannot be read.
 
     A node that shuts down could not run its peer's guests. So the peer may boot for as long as that shutdown waits.
+    It may also if it has announced its reboot, or has a guest's newest copy, unless this node runs on battery.
     A fencing that `has_begun` keeps its own timeout.
     """
-    shutdown_waits = node.me.leaving and local.run.has(Run.LEAVE_DEADLINE) and not has_begun
+    is_awaited = (node.peer.leaving or local.run.names(Run.PEER_AHEAD)) and not node.on_battery
+    shutdown_waits = node.me.leaving and (local.run.has(Run.LEAVE_DEADLINE) or is_awaited) and not has_begun
     if shutdown_waits and clock.boottime() - node.links.silence < BOOT_TIME:
         return False
     disks = kernel.read()

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 EVERY = 0.2  # seconds between two looks
 BLIND = 1.0  # seconds of the one double fault that cannot be survived without fencing
-PARTED = 5.5  # seconds after which a parted LAN and a later fault are no such double fault
+FIRST_PARTED, PARTED = 3.2, 5.5  # seconds after which the nodes may know, and do know, that the LAN parts them
+LAN_GONE = 8.0  # seconds after which a node without a LAN has reported it as gone
 IDLE = 8.0  # seconds in which a guest must start if it can
 FROZEN = 12.0  # seconds in which writes resume if the peer yields; a lost handler is noticed after 6
 STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
@@ -43,7 +44,7 @@ class Deadlines:
         self.strict = False  # at the nominal pace only
         self.blind = 0.0
         self.parted = 0.0  # seconds for which the nodes could see that the LAN parts them
-        self.was_parted = False  # node2 may have seen that, and has not heard node1 there since
+        self.was_parted = False  # node2 may have seen that, and node1 may still reach the switch
         self.idle: dict[str, float] = {}  # VM: since when it could run
         self.frozen: dict[str, float] = {}
         self.lost: dict[str, float] = {}  # node: since when it reaches nobody on the LAN
@@ -98,7 +99,13 @@ class Deadlines:
             self.parted, self.was_parted = 0.0, False
         elif wires.hear_each_other("storage") and all(machine.on for machine in world.machines.values()):
             self.parted = self.parted + EVERY if both_see else 0.0
-        self.was_parted |= self.parted > HEARD
+            self.was_parted &= world.now - self.lost.get("node1", world.now) < LAN_GONE
+        self.was_parted |= self.parted > FIRST_PARTED
+
+    def gives_way(self, node: str) -> bool:
+        """Exception "doubt": its peer could continue alone by the same votes."""
+        awaits_proof = len(self.world.fences) == len(NODES) and not self.world.machines[node].config.fence_timeout
+        return node == "node2" and self.was_parted and not awaits_proof
 
     def _bound(self, since: dict[str, float], name: str, limit: float, where: str, what: str) -> None:
         if not where:
@@ -197,12 +204,11 @@ class Deadlines:
     def is_sound(self, node: str) -> bool:
         """It has been well for a while, and nobody has asked it to hand its guests over."""
         standby = (self.world.machines[node].var.peek("words/standby") or "").startswith("yes")
-        return self.world.now - self.sound.get(node, self.world.now) > SOUND and not standby
+        return self.world.now - self.sound.get(node, self.world.now) > SOUND and not (standby or self.gives_way(node))
 
     def _sound(self, node: str) -> bool:
         machine = self.world.machines[node]
         held = (machine.var.peek("words/maintenance") or "").startswith("yes")
-        held |= node == "node2" and self.was_parted  # Exception "doubt"
         return self._well(node) and self.world.networks.answered_in_time(node) and not held
 
     def _death_is_in_doubt(self) -> bool:
@@ -238,7 +244,7 @@ class Deadlines:
                 self.heirs.discard((node, vm))
             elif self.last.get((node, vm)):
                 self.heirs.add((node, vm))
-            self.last[node, vm] = sound and self._agreed(vm)
+            self.last[node, vm] = sound and self._agreed(vm) and not self.gives_way(node)
             held_back = vm in machine.guests or stopped(machine, vm) or _ended(machine, vm) if machine.on else True
             if (node, vm) in self.heirs and not held_back and machine.can_start(vm):
                 return node

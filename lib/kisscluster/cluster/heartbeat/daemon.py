@@ -61,7 +61,7 @@ class Daemon:
         times = Times(config.interval, config.deadtime, config.settle)
         names = config.me.name, config.peer.name
         self.liveness = Liveness(clock.boottime(), times, config.cluster, names, system.token(16))
-        awaits_proof = bool(config.me.fence) and not config.fence_timeout  # the peer never takes over by votes alone
+        awaits_proof = config.me.fence and config.peer.fence and not config.fence_timeout  # then votes alone never win
         self.liveness.gives_way = config.me.name > config.peer.name and not awaits_proof
         mine, peers = config.me._asdict(), config.peer._asdict()
         self.sockets = {network: system.socket(mine[network], config.port, peers[network]) for network in NETWORKS}

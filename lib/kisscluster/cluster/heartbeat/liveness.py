@@ -165,8 +165,8 @@ class Liveness:
         return self.identity.recognise(now, payload, sender, arrived, hears_us or listened)
 
     def _update_parted(self, now: float, network: str, peers_lan: str | None) -> None:
-        """A peer reports a lost LAN within a deadtime and two intervals. Only a heartbeat on the LAN ends this."""
-        if network == "production":
+        """A peer reports a lost LAN within a deadtime and two intervals. Without one it cannot win."""
+        if network == "production" or peers_lan == GONE:
             self.parted = False
         elif self.lan_since is not None and peers_lan in (STEADY, NEW):
             since = max(self.lan_since, self.paths["production"].arrived, self.paths[FRAMES["production"]].arrived)

@@ -308,7 +308,7 @@ def answer_upsmon(call: Call) -> int:
 
 def wait_for_power(call: Call) -> int:
     """Delay kc-heartbeat, and with it every guest, while the UPS may still cut this node's power."""
-    if call.run.has(Run.ALIVE):  # each restart of kc-heartbeat starts this unit, and running guests need the heartbeat
+    if call.run.has(Run.ALIVE):  # a restart of the target starts this unit, and running guests need the heartbeat
         return Exit.OK
     last_cut = clock.boottime()
     while call.state.has(Var.POWER_HOLD) and not call.dry and (ups := nut.read(call.runner)):

@@ -95,7 +95,7 @@ def _describe(side: str, load: Load) -> Problem:
 
 
 def _is_inherited(local: LocalNode, load: Load, vms: list[Vm]) -> bool:
-    """Has the lack not grown since accept_overcommit.py recorded it?"""
+    """Has the lack not grown since an earlier upgrade recorded it?"""
 
     def has_grown(vm: Vm) -> bool:
         mib, cpus = numbers(local.state.read(Var.ACCEPTED_GUESTS / vm.name), 2)

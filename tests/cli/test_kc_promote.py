@@ -136,3 +136,13 @@ def test_promote_allows_two_primaries_only_for_an_incoming_migration(node: FakeN
         node.facts({"local/incoming/web1": "16010"})
         assert node.call("kc-promote", "web1").returncode == 0
     assert node.called() == ["drbdadm primary web1"]
+
+
+@pytest.mark.parametrize(("role", "runs"), [("Secondary", False), ("Primary", False), ("Primary", True)])
+def test_promotion_removes_the_marker_of_an_earlier_stop_but_not_that_of_a_running_guest(
+        node: FakeNode, role: str, runs: bool) -> None:
+    """kc-resolve may leave the disk primary for the start."""
+    node.drbd("web1", f"Connected {role}/Secondary UpToDate/UpToDate r")
+    node.facts({"local/stopping/web1": "", "local/running/web1": "" if runs else None})
+    assert node.call("kc-promote", "web1").returncode == 0
+    assert (node.run / "local/stopping/web1").exists() is runs

@@ -51,7 +51,7 @@ def work(call: Call) -> int:
                     call.log(f"{vm.name}: {journal.PROMOTED}")
                 for mark in (Run.CLAIM, Run.PENDING):
                     call.remove(local.run, mark / vm.name)
-                if found.kind != Promotion.DONE:  # a stop that has raced the end of an earlier QEMU may have left it
+                if not local.run.has(Run.RUNNING / vm.name):  # a stop that came after its QEMU's end leaves it
                     call.remove(local.run, Run.STOPPING / vm.name)
                 call.explain(f"{vm.name}: {found.reason}")
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)

@@ -137,6 +137,8 @@ class Migration:
             return True  # systemd stops them only after this process, and starts no guest any more
         stop = wait_for(self.call.runner, "stop", unit("promote", self.name), STOP_TIMEOUT)
         enqueue(self.call.runner, "reset-failed", [unit("vm", self.name)])
+        if stop.status == 0:  # the unit removes it, unless QEMU had ended before it was written
+            self.call.remove(self.local.run, Run.STOPPING / self.name)
         return stop.status == 0
 
     def end_qemu(self, seconds: float) -> None:

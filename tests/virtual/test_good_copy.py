@@ -150,6 +150,7 @@ def test_pair_of_the_last_release_upgrades_during_a_resync_and_either_node_can_d
         settle()
         fail_and_repair(site, node, vm)
         old_instance_wakes(site, node, vm, partial(stop, site, other(node), vm))
+        site.until(other(node), f"! drbdadm cstate {vm} | grep -qvE '^(Connected|SyncSource)'")
         site.type(other(node), f"kc-vm-start {vm}")
     settle()
     upgrade_during_a_resync(site, "node2")

@@ -143,6 +143,7 @@ def test_volumes_that_an_old_release_has_crossed_end_with_the_copy_that_was_chos
     for deb, node in product((package.released(LAST), package.deb()), NODES):
         old.upgrade(node, deb)
     old.keep("node1", "web1", "node2")
+    old.until("test ! -e /var/lib/kisscluster/ahead/web1")  # it ends a moment after the resync
     for typed in NODES:
         old.refuses(typed, "web2", "node2", "not whole")
     old.keep("node1", "web2", "node1")

@@ -75,13 +75,12 @@ def one_node_is_unlocked_ten_minutes_after_the_other(pair, desk):
         pair.wait_until(node, IS_MISSING)
     pair.run("node1", with_passphrase("Unlock by hand"), PATIENCE)
     unlocked = pair.uptime("node1")
-    pair.wait_for_writes("node1")
-    print(f"node1 was unlocked after {unlocked} s, and runs all guests after {pair.uptime('node1')} s")
     pair.let_pass("node1", unlocked + 600 - pair.uptime("node1"))
     for node in NODES:
         status = pair.run(node, "kc-status", PATIENCE, check=False).stdout
         print(status)
         assert "is missing" in status and "failed" not in status
+        assert ("may have the last writes" in status) == (node == "node1")
     pair.run("node2", with_passphrase("Unlock by hand"), PATIENCE)
     is_whole(pair)
     has_missed_its_disks(pair)

@@ -75,7 +75,7 @@ def test_guest_on_a_partly_failed_copy_stays_frozen_after_the_peers_reboot_until
 within 3 web1 is frozen on node1
 within 15 web1 is StandAlone on node1
 power on node2
-within 20 node1 says only a part of its disk is good on node1
+within 20 node1 says its disk on node1 is not whole
 type node1 [107] kc-adjust web1
 for 8 web1 is frozen on node1
 power off node1
@@ -104,6 +104,44 @@ within 30 healthy
 type node1 journalctl -k | grep 'drbd210: No resync, but'
 """)
     assert pair.data("node2", "web1", 2)[9 << 12:].startswith(b"new")
+
+
+def test_rebooted_peer_leaves_a_frozen_guest_frozen_while_its_node_is_unheard(shared, play):
+    play(shared.take(any_config=True), """never web1 runs on node2
+type node1 systemctl stop kc-heartbeat
+power off node2
+within 5 web1 is frozen on node1
+power on node2
+within 20 web1 is StandAlone on node2
+for 10 web1 is frozen on node1
+type node1 sh -c '! drbdadm get-gi web1 | cut -d: -f2 | grep [^0]'
+type node1 systemctl start kisscluster.target
+within 15 web1 runs on node1
+within 40 healthy
+""")
+
+
+def test_guest_boots_on_the_newer_copy_that_no_marker_shows(shared, play):
+    """Without kc-failover, as in a shutdown, node2 does not set `ahead` when node1's disk fails."""
+    play(shared.take(any_config=True), """type node1 systemctl mask --runtime --now kc-failover.service
+type node2 systemctl mask --runtime --now kc-failover.service
+fail disk node1 web1
+within 5 web1 is Primary on node1
+for 4 web1 runs on node1
+type node2 test ! -e /var/lib/kisscluster/ahead/web1
+power off node2
+power off node1
+mend disk node1 web1
+unplug node1 storage
+wait 2
+never web1 runs on node1
+power on node1
+power on node2
+within 30 web1 runs on node2
+within 5 web2 runs on node2
+plug node1 storage
+within 40 healthy
+""")
 
 
 def test_failover_completes_a_promotion_that_is_killed_after_the_first_volume(shared, play):

@@ -400,6 +400,8 @@ ALARMS = {
     "apart:standalone": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", ADJUST),
     "apart:unreachable": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", "",
         "check the firewalls"),
+    "apart:listening": Row(CRITICAL, "its disk is not mirrored: it connects once the peer reports that its copy is not "
+        "frozen", "", "see kc-status on the peer"),
     "apart:old_instance": Row(CRITICAL, "its disk is not mirrored: the peer still has its old, frozen instance", "",
         "reset the peer, unless it does so by itself within a minute"),
     "apart:no_resync": Row(CRITICAL, "its disk is not mirrored: the copy on {node} is {state}, and no resync starts",
@@ -420,8 +422,8 @@ ALARMS = {
         topic=OUTAGE),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
-    "frozen:partly_good": Row(CRITICAL, "its writes stay frozen: only a part of its disk is good on this node, and the "
-        "peer has rebooted", "", "reset this node: first read `frozen` in /usr/share/doc/kisscluster/trouble.md"),
+    "frozen:partly_good": Row(CRITICAL, "its writes stay frozen: its disk on this node is not whole, and the peer "
+        "has rebooted", "", "reset this node: first read `frozen` in /usr/share/doc/kisscluster/trouble.md"),
     "frozen:peer_may_run": Row(CRITICAL, *MAY_RUN),
     "frozen:old_copy": Row(CRITICAL, *ACCEPT),
     "frozen:unsure": Row(CRITICAL, *ACCEPT),
@@ -443,6 +445,8 @@ ALARMS = {
         "kc-resolve {vm}", "repair that disk; or accept the loss"),
     "down:newest_missing": Row(CRITICAL, "not running: the peer's missing disk has data that this node lacks",
         "kc-resolve {vm}", "unlock or connect that disk, and nothing is lost; or accept the loss"),
+    "down:unmet": Row(CRITICAL, "not running: the copies have not met since the boot, and the peer's may have the last "
+        "writes", "kc-resolve {vm}", "{advice}, and nothing is lost; or accept the loss"),
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),

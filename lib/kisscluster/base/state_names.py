@@ -75,6 +75,7 @@ class Run:
     CLAIM = RunFolder("claim").by("markers")  # asks the peer to yield the disk: see docs/data-safety.md
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
     MISSING_DISK = RunFolder("local/missing").by("missing_disk")  # a disk has not appeared since the boot
+    UNMET = RunFolder("local/unmet").by("kc_adjust")  # a marker: see docs/data-safety.md
     UNSTARTED = RunFolder("unstarted").by("periodic")  # the start is queued, and has had no effect yet
 
     # Fencing
@@ -250,7 +251,7 @@ class Var:
     # The copies of a guest's disk
     AHEAD = VarFolder("ahead").by("markers", durable=True)
     TAKEOVER = VarFolder("takeover").by("markers", durable=True)
-    SPLIT_BRAIN = VarFolder("split-brain").by("DRBD", durable=True)
+    SPLIT_BRAIN = VarFolder("split-brain").by("DRBD kc_failover", durable=True)
     SAME = VarFolder("same").by("periodic")  # touched each minute while the copies are in sync: the age of a stale copy
 
     # The pair

@@ -185,7 +185,8 @@ class Actor:
         vm = state_files.vm_facts(self.local, name, "", node=node)
         if why := attach_refusal(node, vm):
             raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
-        if must_not_connect(node, vm):
+        is_new = not (vm.me.drbd or vm.peer.drbd or vm.me.takeover)
+        if must_not_connect(node, vm) and not is_new:
             why = "its disk must stay disconnected while the peer may still use its own: bring the peer back first"
             raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
 

@@ -19,7 +19,7 @@ class Dispute(StrEnum):
 
 KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
 KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
-KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure", "down:newest_missing"), Dispute.STALE)
+KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure", "down:newest_missing", "down:unmet"), Dispute.STALE)
 NEED_PROOF = ("down:peer_may_run", "frozen:peer_may_run")  # a choice may follow once the peer is known to be off
 INCOMPLETE = ("Inconsistent", *FAILED_DISK)
 FORCED = ("Outdated", "Inconsistent")
@@ -47,8 +47,8 @@ class Side(NamedTuple):
 
 
 def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
-    """The line of kc-status that asks for a decision, if there is one."""
-    return next((item for item in vm_problems(node, vm, "") if item.key in KINDS), None)
+    """The line of kc-status that asks for a decision, if there is one. In a split brain, the guest's own line wins."""
+    return next((item for item in reversed(vm_problems(node, vm, "")) if item.key in KINDS), None)
 
 
 def is_crossed(vm: VmFacts) -> bool:

@@ -87,6 +87,40 @@ def test_frozen_guest_on_a_partly_good_copy_does_not_connect_to_a_rebooted_peer(
     assert ("reset node1" in status(node)) == (facts["peer/drbd/web1"] == REBOOTED)
 
 
+@pytest.mark.parametrize(("volumes", "facts", "connects"), [
+    (1, {"peer/drbd/web1": DISCONNECTED}, True),
+    (1, {"peer/drbd/web1": PRIMARY_ALONE}, True),
+    (1, {"peer/drbd/web1": FROZEN}, False),
+    (1, {"peer/drbd/web1": FROZEN, "peer/ahead/web1": ""}, True),
+    (1, {"peer/drbd/web1": PRIMARY}, False),
+    (1, {"peer/drbd/web1": None}, False),
+    (1, {"peer/drbd/web1": DISCONNECTED, "links": DEAD}, False),
+    (2, {"peer/drbd/web1": FAILED_FROZEN}, True),
+    (2, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Failed")}, False),
+    (1, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Inconsistent")}, True),
+    (2, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Inconsistent")}, False),
+], ids=["secondary", "alone", "frozen", "frozen and ahead", "about to freeze", "no report", "silent", "no disk",
+        "partly failed", "one incomplete volume", "perhaps partly good"])
+def test_booted_copy_connects_only_if_that_confirms_no_waiting_write(node, volumes, facts, connects):
+    node.volume_states("web1", *[REBOOTED.replace("WFConnection", "StandAlone")] * volumes)
+    node.facts(facts)
+    assert ("adjust:web1" in node.call("kc-failover").stdout) == connects
+    node.call("kc-adjust", "web1")
+    assert ("adjust web1" in changes(node)) == connects
+    if facts["peer/drbd/web1"] and "links" not in facts and not connects:
+        assert "it connects once node2 reports that its copy is not frozen" in status(node)
+
+
+@pytest.mark.parametrize(("flags", "stays"), [("1:1", False), ("1:0", True)], ids=["in sync", "refused a resync"])
+def test_of_two_markers_ahead_only_that_of_a_copy_without_own_writes_goes(node, flags, stays):
+    node.drbd("web1", STANDALONE)
+    node.ahead("web1").touch()
+    node.facts({"peer/drbd/web1": STANDALONE, "peer/ahead/web1": ""})
+    node.answer("drbdadm", "get-gi", f"echo 0000000000002000:0:0:0:{flags}:0:0:0:0:0")
+    node.call("kc-failover")
+    assert node.ahead("web1").exists() == stays
+
+
 def take_over(node, shared="1000"):
     """The silent peer has used this copy. `shared`: the identifier that DRBD has kept for it."""
     node.links(DEAD)
@@ -115,7 +149,7 @@ def test_survivor_attaches_its_disk_after_a_boot_and_does_not_connect_it(node):
     put(take_over(node), "")
     put(node.base / "proc", "version: 8.4.11")
     assert node.call("kc-adjust", "web1").returncode == 0
-    assert changes(node) == ["disconnect --force web1", "new-resource web1", "new-minor web1", "attach web1/0"]
+    assert changes(node) == ["new-resource web1", "new-minor web1", "attach web1/0"]
 
 
 @pytest.mark.parametrize(("peer", "connects"), [(FAILED_FROZEN, False), (None, False), (DISCONNECTED, True)])

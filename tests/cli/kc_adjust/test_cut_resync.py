@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.drbd_states import BOTH_SECONDARY
+from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED
 from tests.cli.node import FakeNode
 
 IDS = "0001000000000004:0000000000000000:7A1B6C2D3E4F5060:7A1A6C2D3E4F5060"
@@ -16,7 +16,7 @@ def has_volumes(node: FakeNode, first: str, second: str, state: str | None = Non
     if state:
         node.drbd("web1", state)
     else:
-        node.facts({"drbd/web1": None})
+        node.facts({"drbd/web1": None, "peer/drbd/web1": DISCONNECTED})
         (node.base / "proc").write_text("")
     node.answer("drbdadm", "dump", "for host in 1 2; do echo '  volume 0 {'; echo '  volume 7 {'; done")
     node.answer("drbdadm", "sh-ll-dev", "echo /dev/sdb")

@@ -14,7 +14,7 @@ MARK = "local/missing/web1"
 @pytest.fixture
 def booted(node: FakeNode) -> FakeNode:
     """web1's resource is down, and only the first of its two volumes exists."""
-    node.facts({"drbd/web1": None})
+    node.facts({"drbd/web1": None, "peer/drbd/web1": "WFConnection Secondary/Unknown UpToDate/DUnknown r"})
     (node.base / "proc").write_text("version: 8.4.11 (api:1/proto:86-101)\n")
     shutil.rmtree(node.base / "by-res/web1")
     node.answer("drbdadm", "sh-ll-dev", "echo /dev/vg0/web1; echo /dev/vg0/web1.1")

@@ -119,7 +119,8 @@ class Meta:
 
     def identifiers(self) -> str:
         """As `drbdadm get-gi` prints them."""
-        flags = (self.consistent, self.up_to_date, self.primary, self.connected, False, self.peer_outdated)
+        flags = (self.consistent, self.up_to_date, self.primary, self.connected, False, self.peer_outdated,
+                 self.crashed)
         ids = (self.current, self.bitmap, *self.history)
         return ":".join([*(f"{i:016X}" for i in ids), *(str(int(flag)) for flag in flags)])
 

@@ -21,6 +21,7 @@ from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
+from kisscluster.cluster.decide.identifiers import Standing
 from kisscluster.cluster.decide.migration.reasons import TIMED_OUT
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.decide.plan import Verb
@@ -139,6 +140,7 @@ RULES = {
     25: "Good beside a failed disk is not good", 27: "Mark first, check second",
     23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
     28: "One machine is the peer", 29: "Missing permits no write",
+    30: "A booted node listens first", 31: "No start in a split brain", 32: "Both copies are read after a boot",
     85: "A late disk", 88: "No guest on a partly good copy", 89: "An old instance never writes again"}
 
 MUTANTS = [
@@ -385,6 +387,24 @@ MUTANTS = [
         "cluster.decide.safety_rules.attach_refusal": answers(lambda *_: "")}),
     Mutant("88-a-rebooted-peer-unfreezes-half-a-copy", "a frozen guest on a partly good copy connects to any peer", {
         "cluster.decide.safety_rules.must_stay_frozen": NO}),
+    Mutant("30-a-booted-node-connects-at-once", "DRBD confirms a frozen peer's writes without the marker", {
+        "cluster.decide.safety_rules.may_thaw_peer": NO}),
+    Mutant("31-a-start-in-a-split-brain", "a guest boots on the copy that was given up", {
+        "cluster.decide.safety_rules.awaits_choice": NO}),
+    Mutant("31-a-split-brain-is-forgotten", "only DRBD records a split brain", {
+        "cluster.decide.safety_rules.knows_split_brain": NO}),
+    Mutant("32-a-start-beside-an-unread-copy", "after a boot, any promise to yield starts a guest", {
+        "cluster.decide.unmet.may_lack_writes": NO}),
+    Mutant("32-own-writes-are-not-read", "after a boot, the identifiers do not show the newer copy", {
+        "cluster.decide.identifiers.standing": answers(lambda found, _: min(found, Standing.WAS_PRIMARY))}),
+    Mutant("32-a-mirror-has-every-flush", "after a power cut, a guest boots on the copy that was secondary", {
+        "cluster.decide.identifiers.standing": hears(
+            lambda volumes: ([volume._replace(was_primary=False) for volume in volumes],))}),
+    Mutant("32-only-the-marker-tells", "a node that could not set `ahead` reports nothing", {
+        "cluster.decide.unmet.has_written_alone": NO}),
+    Mutant("10-a-refused-resync-hides-writes", "a copy that has refused a resync gives way to a false marker", {
+        "cluster.decide.identifiers.never_wrote_alone": hears(
+            lambda volumes: ([volume._replace(outdated=False) for volume in volumes],))}),
     Mutant("89-a-takeover-stays-connectable", "a takeover leaves DRBD waiting for the old instance", {
         "cluster.act.disk_role.keep_old_instance_out": becomes(lambda call, local, vm: False)}),
     Mutant("89-a-boot-forgets-the-takeover", "a survivor connects after its boot, whatever the peer reports", {

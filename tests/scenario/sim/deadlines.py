@@ -159,7 +159,7 @@ class Deadlines:
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
             waited = asked and self.hear_each_other() and world.truth.missing_disks[peer.name, vm].lasted > LATE_DISK
-            if newest and (mirrored_at_home or ahead_alone or (waited and drbd.disk in GOOD)):
+            if newest and (mirrored_at_home or ahead_alone or (waited and drbd.disk == "UpToDate")):
                 return node
         return ""
 

@@ -9,7 +9,9 @@ from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.markers import clear_ahead, mark_ahead, set_takeover
+from kisscluster.cluster.decide.identifiers import has_diverged
 from kisscluster.cluster.decide.safety_rules import may_have_old_instance
+from kisscluster.cluster.decide.sync_marks import was_needless
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -26,8 +28,7 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
         call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
-    if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
-        # a definite refusal: nothing was written, so this copy is not ahead
+    if was_needless(fresh, is_refused=ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP)):
         clear_ahead(call, local, vm.name)
     return ended.status
 
@@ -37,7 +38,8 @@ def keep_old_instance_out(call: Call, local: LocalNode, vm: Vm) -> bool:
 
     In an ordinary failover the promotion renews the identifier, so DRBD itself refuses an old instance.
     """
-    if not (may_have_old_instance(*state_files.facts_of(local, vm)) and drbd.has_diverged(call.runner, vm.name)):
+    is_unheard = may_have_old_instance(*state_files.facts_of(local, vm))
+    if not (is_unheard and has_diverged(drbd.identifiers(call.runner, vm.name))):
         return False
     set_takeover(call, local, vm.name)
     drbd.disconnect_from_primary(call.runner, vm.name)  # no force: a peer that has just become primary must win

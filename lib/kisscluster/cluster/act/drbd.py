@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Runner
+from kisscluster.cluster.decide.identifiers import Volume
 
 REFUSED = 11  # the disk is open, the peer is primary, or the fence handler refused
 NOT_UP = 10  # unknown minor or connection, already so
@@ -182,21 +183,10 @@ def backing_disks(runner: Runner, name: str) -> list[str]:
     return _call(runner, runner.query, "sh-ll-dev", name).stdout.split()
 
 
-def identifiers(runner: Runner, name: str) -> list[tuple[int, int]]:
-    """The first two fields of get-gi for each volume. Empty unless all of them are known."""
+def identifiers(runner: Runner, name: str) -> list[Volume]:
+    """Empty unless all volumes are known. For a resource that is down, get-gi reads the metadata."""
     result = generation(runner, name)
     try:
-        fields = [line.split(":") for line in result.stdout.split()]
-        return [] if result.status else [(int(current, 16), int(shared, 16)) for current, shared, *_ in fields]
+        return [] if result.status else [Volume.parse(line) for line in result.stdout.split()]
     except ValueError:
         return []
-
-
-def has_diverged(runner: Runner, name: str) -> bool:
-    """True if this copy has a write that the peer lacks, or if that is unknown.
-
-    DRBD then keeps the previous identifier in the second field of get-gi (docs/dev/drbd.md, "Identifiers").
-    For a resource that is down, get-gi reads the metadata.
-    """
-    known = identifiers(runner, name)
-    return not known or any(previous for _, previous in known)

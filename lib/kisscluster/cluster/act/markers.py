@@ -4,7 +4,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import VarFile
-from kisscluster.cluster.decide import promote
+from kisscluster.cluster.decide import promote, sync_marks
 from kisscluster.cluster.decide.promote import Promotion
 from kisscluster.cluster.decide.safety_rules import may_keep_ahead
 from kisscluster.cluster.observe import kernel
@@ -43,8 +43,7 @@ def drop_takeover(call: Call, local: LocalNode, name: str) -> None:
 
 def clear_ahead(call: Call, local: LocalNode, name: str) -> None:
     """Remove the marker `ahead`, unless this disk is the only copy that is being written."""
-    disk = kernel.read().get(name)
-    if disk is None or not disk.only_copy:
+    if sync_marks.may_clear_ahead(kernel.read().get(name)):
         drop_ahead(call, local, name)
 
 
@@ -56,7 +55,7 @@ def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
         node, facts = facts_of(local, vm)
         permitted = may_keep_ahead(node, facts, fresh)
     finally:
-        if fresh and not permitted:
+        if sync_marks.was_needless(fresh, is_refused=not permitted):
             clear_ahead(call, local, vm.name)
     return permitted
 

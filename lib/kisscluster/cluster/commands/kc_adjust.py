@@ -8,15 +8,16 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
-from kisscluster.base.state_names import Lock
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import cut_resync, drbd, markers
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.missing_disk import awaits_disk
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.act.resync_checksums import agree_with_peer
 from kisscluster.cluster.arguments import checked_vm_name, is_typed, load_node, named_vm, vm_argument
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, is_outdated
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.identifiers import never_wrote_alone, standing
 from kisscluster.cluster.decide.migration.protocol import shields_from_reset
 from kisscluster.cluster.decide.plan import may_reconnect
 from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect, overtaken
@@ -74,16 +75,18 @@ def must_disconnect(vm: VmFacts) -> bool:
     return vm.deaf or (vm.has_several_volumes and vm.me.ahead and vm.me.disk in FAILED_DISK and is_unused)
 
 
-def never_wrote_alone(call: Call, name: str) -> bool:
-    """A copy that has refused a resync is Outdated, and has lost the identifiers that would show its writes."""
-    if drbd.has_diverged(call.runner, name):
-        return False
-    found = drbd.generation(call.runner, name)
-    return not (found.status or any(map(is_outdated, found.stdout.split())))
+def read_copy(call: Call, local: LocalNode, vm: VmFacts) -> None:
+    """Call this before the disk is attached: both nodes act on the markers as soon as they see a disk."""
+    volumes = drbd.identifiers(call.runner, vm.name)
+    call.write(local.run, Run.UNMET / vm.name, standing(volumes))
+    if vm.me.ahead and vm.me.drbd is None and never_wrote_alone(volumes):
+        # power failed between the marker and the first write: the peer must not think that it was overtaken
+        call.log(f"{vm.name}: no write followed the marker ahead: removing it")
+        markers.drop_ahead(call, local, vm.name)
 
 
 def attach_only(call: Call, name: str) -> Completed:
-    call.log(f"{name}: its disk connects, and gets new options, once the peer reports that it does not use it")
+    call.log(f"{name}: its disk connects, and gets new options, once the peer's report on its own copy allows that")
     missing = [volume for volume in drbd.volumes(call.runner, name) if not kernel.is_attached(volume)]
     return drbd.attach(call.runner, name, missing) if missing else cut_resync.DONE
 
@@ -131,18 +134,18 @@ def work(call: Call) -> int:
                 call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
                 return Exit.UNSAFE
             agree_with_peer(call, vm.name)
-        if mine is None and facts.me.ahead and never_wrote_alone(call, vm.name):
-            # power failed between the marker and the first write: the peer must not think that it was overtaken
-            call.log(f"{vm.name}: no write followed the marker ahead: removing it")
-            markers.drop_ahead(call, local, vm.name)
+        if not (facts.me.has_disk or facts.connected or facts.primary):
+            read_copy(call, local, facts)
         if not facts.deaf:  # frozen writes must not wait for it
             close_ports(call.runner, local.config)
-        if must_disconnect(facts) or not may_connect:
+        if mine is not None and (must_disconnect(facts) or not may_connect):
             drbd.disconnect(call.runner, vm.name)
         if why := attach_refusal(node, facts):
             call.refuse(f"{vm.name}: {why}")
             connect_only(call, vm.name, may_connect)
         status = Exit.UNSAFE if why else adjust(call, vm.name, may_connect, facts.primary)
+        if status == Exit.OK and not may_connect and may_reconnect(*facts_of(local, vm)):
+            status = adjust(call, vm.name, True)  # kc-failover cannot queue this command while it runs
         # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and may_connect and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)

@@ -12,10 +12,9 @@ from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.markers import drop_ahead, set_ahead
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
-from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.cluster.decide.sync_marks import is_replaced
+from kisscluster.cluster.decide.sync_marks import is_newer, is_replaced, may_lack_ahead
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import facts_of
 
@@ -32,29 +31,6 @@ def is_orphan(call: Call) -> bool:
     return orphan(decide(node), node, facts)
 
 
-def has_own_writes(call: Call, name: str) -> bool:
-    """Unlike drbd.has_diverged, False if that is unknown."""
-    return any(previous for _, previous in drbd.identifiers(call.runner, name))
-
-
-def mark_confirmed_writes(call: Call, name: str) -> None:
-    """A frozen disk confirms its waiting writes when a rebooted peer calls, and connects only at the next attempt."""
-    disk = kernel.read().get(name)
-    is_frozen_alone = disk is not None and disk.waiting and (disk.disk, disk.peer_disk) == ("UpToDate", "DUnknown")
-    if is_frozen_alone and has_own_writes(call, name):
-        with suppress(Failure, OSError):  # the disk must become secondary all the same
-            set_ahead(call, load_node(call), name)
-
-
-def is_newer(call: Call, name: str, disk: Drbd) -> bool:
-    """This copy has writes that the peer's lacks. The peer may have gone off since its disk failed."""
-    if disk.connected:
-        return disk.serves_peer and (disk.only_copy or has_own_writes(call, name))
-    # The source of a refused resync has the same identifiers, but it knows the peer's copy as Inconsistent
-    is_alone = (disk.disk, disk.peer_disk) == ("UpToDate", "DUnknown")
-    return is_alone and not call.run.has(Run.YIELDS / name) and has_own_writes(call, name)
-
-
 def mark_failed_disks(call: Call, name: str) -> None:
     """kc-failover has ended before a shutdown stops the guests. A disk may fail meanwhile, on either node."""
     with suppress(Failure, OSError):  # the disk must become secondary all the same
@@ -63,7 +39,8 @@ def mark_failed_disks(call: Call, name: str) -> None:
         for other, disk in kernel.read().items():
             if other == name and is_replaced(disk):
                 drop_ahead(call, local, name)
-            elif other in unmarked and is_newer(call, other, disk):
+            is_in_doubt = other in unmarked and may_lack_ahead(disk, call.run.has(Run.YIELDS / other))
+            if is_in_doubt and is_newer(disk, drbd.identifiers(call.runner, other)):
                 set_ahead(call, local, other)
 
 
@@ -75,7 +52,6 @@ def work(call: Call) -> int:
             call.refuse(f"{name}: not demoted: its disk is not an unused primary")
             call.answer(vm=name, demoted=False)
             return Exit.NO
-        mark_confirmed_writes(call, name)
         if call.run.has(Run.LEAVING):
             mark_failed_disks(call, name)
         ended = demote(call, name, end)

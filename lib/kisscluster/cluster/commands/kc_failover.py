@@ -25,9 +25,10 @@ from kisscluster.cluster.act.wakeups import (
 from kisscluster.cluster.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.identifiers import never_wrote_alone
 from kisscluster.cluster.decide.plan import Action, Verb, plan
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
-from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy
+from kisscluster.cluster.decide.safety_rules import both_ahead, knows_split_brain, may_drop_ahead, only_copy
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, state_files
@@ -98,18 +99,14 @@ def mark_only_copy(call: Call, local: LocalNode, vm: Vm) -> None:
 
 
 def drop_obsolete_ahead(call: Call, local: LocalNode, vm: Vm, fresh: bool = False) -> None:
-    """Remove `ahead` if it is obsolete. The locks keep out a handler or promotion that could need the marker.
-
-    A `fresh` marker is obsolete as soon as this kernel sees both copies in sync; the peer need not confirm that.
-    """
+    """Remove `ahead` if it is obsolete. The locks keep out a handler or promotion that could need the marker."""
     with call.locked(Lock.GUEST.of(vm.name), 0), call.locked(Lock.HANDLER.of(vm.name), 0):
         node, facts = facts_of(local, vm)
-        void = fresh and facts.me.same and not node.peer.leaving  # a leaving peer disconnects without asking
-        obsolete = void or is_mirrored(node, facts)
-        if not obsolete and both_ahead(facts):
-            obsolete = not drbd.has_diverged(call.runner, vm.name)
-        if obsolete:
+        volumes = drbd.identifiers(call.runner, vm.name) if both_ahead(facts) else []
+        if may_drop_ahead(node, facts, fresh) or never_wrote_alone(volumes):
             markers.drop_ahead(call, local, vm.name)
+        elif volumes and knows_split_brain(node, facts):
+            call.write(local.state, Var.SPLIT_BRAIN / vm.name, "")
 
 
 def clear_running(call: Call, local: LocalNode, name: str) -> None:

@@ -51,11 +51,12 @@ class Drbd(NamedTuple):
             return volumes[0]
         disconnected = [v.connection for v in volumes if not v.connected]
         connected = [v.connection for v in volumes if v.connected]
+        disks = {v.disk for v in volumes}
         return cls(
             min(disconnected, key=CONNECTIONS.index) if disconnected else max(connected, key=CONNECTIONS.index),
             min((v.role for v in volumes), key=ROLES.index),
             min((v.peer_role for v in volumes), key=ROLES.index),
-            min((v.disk for v in volumes), key=DISKS.index),
+            "Failed" if disks > {"Diskless"} else min(disks, key=DISKS.index),  # the peer must see the difference
             min((v.peer_disk for v in volumes), key=DISKS.index),
             any(v.frozen for v in volumes),
             tuple(volumes),
@@ -87,10 +88,6 @@ class Drbd(NamedTuple):
         return self.disk in FAILED_DISK and not self.is_detached
 
     @property
-    def partly_good(self) -> bool:
-        return self.disk not in GOOD_DISK and any(volume.disk in GOOD_DISK for volume in self.volumes)
-
-    @property
     def connected(self) -> bool:
         return CONNECTIONS.index(self.connection) >= CONNECTIONS.index("Connected")
 
@@ -102,6 +99,11 @@ class Drbd(NamedTuple):
     def even(self) -> bool:
         """Connected UpToDate/UpToDate: both copies are the same and good."""
         return self.connection == "Connected" and self.disk == self.peer_disk == "UpToDate"
+
+    @property
+    def has_met(self) -> bool:
+        """DRBD has compared the copies, and knows which one is newer."""
+        return self.connected and self.disk not in FAILED_DISK and self.peer_disk not in FAILED_DISK
 
     @property
     def uses_peers_copy(self) -> bool:
@@ -131,11 +133,6 @@ class Drbd(NamedTuple):
         """The guest's writes reach only this disk: the peer is disconnected, or its disk has failed."""
         in_use = "Primary" in (self.role, self.peer_role)
         return self.running_alone or (self.serves_peer and in_use)
-
-
-def is_outdated(generation: str) -> bool:
-    """True if a volume is consistent, but not up to date. `generation` is its line of `drbdadm get-gi`."""
-    return generation.split(":")[4:6] == ["1", "0"]
 
 
 def was_cut_in_resync(generation: str) -> bool:

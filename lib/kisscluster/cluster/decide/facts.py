@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster import OLDEST_PEER
 from kisscluster.base.decision_reasons import UNSUPPORTED
-from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 
 # A node's LAN: up for `settle` seconds, up for less, down for a moment, down for longer
 STEADY, NEW, LOST, GONE = LANS = ("steady", "new", "lost", "gone")
@@ -179,6 +179,7 @@ class Copy(NamedTuple):
     ahead: bool = False
     takeover: bool = False  # it has taken the guest over, and must not connect to an old instance
     missing: str = ""  # not empty while its disk has not appeared there, so that its resource stays down
+    unmet: str = ""  # its `Standing`, until this copy has met the other since it was attached
     running: bool = False
     failed: bool = False  # its QEMU failed too often there
     off: bool = False  # the guest powered itself off there
@@ -210,6 +211,10 @@ class Copy(NamedTuple):
     def disk(self) -> str:
         """DRBD's disk state, or "" if it is unknown."""
         return self.drbd.disk if self.drbd else ""
+
+    @property
+    def has_disk(self) -> bool:
+        return self.disk not in ("", *FAILED_DISK)
 
 
 class VmFacts(NamedTuple):

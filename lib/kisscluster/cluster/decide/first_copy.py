@@ -2,12 +2,11 @@
 
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, JUST_CREATED, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts
-
-Volume = tuple[int, int]  # DRBD's current identifier, and the last one that it shared with the peer
+from kisscluster.cluster.decide.identifiers import Volume
 
 
 def is_new(volume: Volume) -> bool:
-    return volume[0] == JUST_CREATED
+    return volume.current == JUST_CREATED
 
 
 def refusal(node: NodeFacts, drbd: Drbd | None, volumes: list[Volume]) -> str:
@@ -18,7 +17,7 @@ def refusal(node: NodeFacts, drbd: Drbd | None, volumes: list[Volume]) -> str:
         return "the peer is installed, or kisscluster.conf has no line `missing` that names it"
     if drbd is None or not volumes or drbd.disk in FAILED_DISK:
         return "its DRBD disk is not up on this node, or has failed"
-    was_mirrored = not all(is_new(volume) or volume[1] for volume in volumes)
+    was_mirrored = not all(is_new(volume) or volume.shared for volume in volumes)
     if drbd.connected or was_mirrored:
         return "its disk has been mirrored, so the peer may have newer data: remove `missing` from kisscluster.conf"
     if drbd.primary and any(map(is_new, volumes)):

@@ -29,6 +29,7 @@ from kisscluster.cluster.decide.safety_rules import (
     only_copy,
     outdate_refusal,
 )
+from kisscluster.cluster.decide.unmet import is_met
 
 FAILBACK = "its home node is healthy again"
 FAILING = "this node keeps failing"
@@ -125,6 +126,8 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
         out.append(Action(Verb.DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))
     if vm.me.missing and mine is not None:
         out.append(Action(Verb.DROP, vm.name, "its disk has appeared", mark=Run.MISSING_DISK))
+    if vm.me.unmet and is_met(vm):
+        out.append(Action(Verb.DROP, vm.name, "its copy has met the peer's", mark=Run.UNMET))
     if vm.pending and (vm.primary or not wanted(decision, node, vm)):
         out.append(Action(Verb.DROP, vm.name, "it is no longer waiting", mark=Run.PENDING))
     return out

@@ -8,9 +8,11 @@ from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import PARTED, PING, STALL, START, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
-from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure, runs_unheard
+from kisscluster.cluster.decide.safety_rules import awaits_choice, may_go_alone, only_by_failure, runs_unheard
+from kisscluster.cluster.decide.unmet import may_lack_writes
 
 UNFINISHED = "its disks are being overwritten, or are partly overwritten"
+UNCHOSEN = "it waits until you choose a copy"
 NO_GOOD_COPY = "the copy of its disk on this node is not up to date"
 
 
@@ -56,6 +58,8 @@ def verdict_for_tools(node: NodeFacts, vm: VmFacts) -> Verdict:
         return Verdict(Promotion.WAIT, "its disk on this node is missing: see kc-status")
     if drbd is None:
         return Verdict(Promotion.WAIT, "its DRBD disk is not up on this node")
+    if may_lack_writes(node, vm) and not vm.peer_primary:
+        return Verdict(Promotion.WAIT, "the peer's copy may have the last writes")
     return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd)
 
 
@@ -77,6 +81,8 @@ def _disconnected(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Verdict:
         return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
     if (vm.peer_primary and node.alive) or runs_unheard(node, vm):
         return Verdict(Promotion.REFUSE, "the disks are not connected, and the peer uses its own")
+    if awaits_choice(node, vm):
+        return Verdict(Promotion.WAIT, UNCHOSEN)
     heard = not node.alive or vm.peer.has_reported
     if heard and may_go_alone(node, vm):
         return Verdict(Promotion.GO_ALONE, "the disks are not connected, and the other copy cannot be newer")

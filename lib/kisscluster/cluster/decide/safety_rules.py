@@ -2,7 +2,8 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
-from kisscluster.cluster.decide.facts import GONE, OVERDUE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, OVERDUE, Copy, NodeFacts, VmFacts
+from kisscluster.cluster.decide.identifiers import Standing
 from kisscluster.cluster.decide.quorum import Share, decide
 
 
@@ -104,11 +105,28 @@ def is_mirrored(node: NodeFacts, vm: VmFacts) -> bool:
     return sync_marks.is_mirrored(vm.me, vm.peer, node.peer.leaving)
 
 
+def may_drop_ahead(node: NodeFacts, vm: VmFacts, fresh: bool) -> bool:
+    """A `fresh` marker is obsolete as soon as this kernel sees both copies in sync; the peer need not confirm that."""
+    void = fresh and vm.me.same and not node.peer.leaving  # a leaving peer disconnects without asking
+    return void or is_mirrored(node, vm)
+
+
 def both_ahead(vm: VmFacts) -> bool:
     """Both nodes are ahead. A command here may have been killed between writing the marker and its second check."""
     drbd = vm.me.drbd
     disconnected_secondary = drbd is not None and not drbd.primary and not drbd.connected
     return vm.me.ahead and vm.peer.ahead and disconnected_secondary
+
+
+def knows_split_brain(node: NodeFacts, vm: VmFacts) -> bool:
+    """Of a copy that is rightly ahead: the peer's has continued alone too. DRBD may never meet that copy."""
+    its = vm.peer.drbd
+    return both_ahead(vm) and node.alive and its is not None and (its.running_alone or its.peer_disk == "Outdated")
+
+
+def awaits_choice(node: NodeFacts, vm: VmFacts) -> bool:
+    """No guest starts in a known split brain. kc-resolve makes one on purpose beside a peer that lacks its disk."""
+    return vm.split or (vm.split_brain and node.alive and vm.peer.has_disk)
 
 
 def is_overwritten(node: NodeFacts, vm: VmFacts) -> bool:
@@ -198,19 +216,37 @@ def depends_on_peer(vm: VmFacts) -> bool:
     return vm.primary and not needs_own_disk
 
 
+def _needs_peers_copy(disk: str, has_several_volumes: bool) -> bool:
+    """No volume of this copy is good, so DRBD sends its waiting writes to the peer again."""
+    return disk == "Diskless" or not (disk in GOOD_DISK or has_several_volumes)
+
+
 def must_stay_frozen(node: NodeFacts, vm: VmFacts) -> bool:
     """If a rebooted peer connects to a partly good copy, DRBD confirms writes that no whole copy has.
 
     A reboot leaves the peer's copy only Consistent.
     """
-    drbd = vm.me.drbd
-    is_partly_good = drbd is not None and drbd.waiting and drbd.partly_good and depends_on_peer(vm)
+    is_partly_good = not (vm.me.disk in GOOD_DISK or _needs_peers_copy(vm.me.disk, vm.has_several_volumes))
     may_have_rebooted = not node.alive or vm.peer.disk in ("", "Consistent")
-    return is_partly_good and may_have_rebooted
+    return is_partly_good and vm.frozen and not vm.connected and depends_on_peer(vm) and may_have_rebooted
+
+
+def may_thaw_peer(node: NodeFacts, vm: VmFacts) -> bool:
+    """A frozen disk confirms its waiting writes when a rebooted peer calls ("A booted node listens first").
+
+    A primary that still counts as connected is about to freeze.
+    """
+    mine, its = vm.me.drbd, vm.peer.drbd
+    if node.missing or (mine is not None and (mine.connection, mine.disk) != ("StandAlone", "Consistent")):
+        return False
+    if node.stale or not node.alive or its is None:
+        return True
+    may_connect = vm.peer.ahead or _needs_peers_copy(its.disk, mine is None or mine.has_several_volumes)
+    return its.primary and not (its.running_alone or may_connect)
 
 
 def must_not_connect(node: NodeFacts, vm: VmFacts) -> bool:
-    return keeps_old_instance_out(node, vm) or must_stay_frozen(node, vm)
+    return keeps_old_instance_out(node, vm) or must_stay_frozen(node, vm) or may_thaw_peer(node, vm)
 
 
 def attach_refusal(node: NodeFacts, vm: VmFacts) -> str:
@@ -287,11 +323,14 @@ def is_first_choice(node: NodeFacts, vm: VmFacts) -> bool:
     drbd = vm.me.drbd
     if drbd is not None and drbd.connected:
         mine, peers = drbd.disk == "UpToDate", drbd.peer_disk == "UpToDate"
-    elif vm.me.ahead != vm.peer.ahead:
-        mine, peers = vm.me.ahead, vm.peer.ahead
     else:
-        mine, peers = vm.me.missing != OVERDUE, vm.peer.missing != OVERDUE
+        mine, peers = _rank(vm.me) > _rank(vm.peer), _rank(vm.me) < _rank(vm.peer)
     return mine if mine != peers else preferred_here(node, vm)
+
+
+def _rank(copy: Copy) -> tuple[bool, bool, str]:
+    """Of two copies that are not connected."""
+    return copy.ahead, copy.missing != OVERDUE, max(copy.unmet if copy.has_disk else "", Standing.MIRROR)
 
 
 def running_where(node: NodeFacts, vm: VmFacts) -> str:

@@ -2,6 +2,7 @@
 
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import Copy
+from kisscluster.cluster.decide.identifiers import Volume, has_own_writes
 
 
 def may_differ(state: Drbd | None) -> bool:
@@ -93,3 +94,26 @@ def is_replaced(drbd: Drbd | None) -> bool:
 def ahead_lags(me: Copy, peer: Copy, leaving: bool) -> bool:
     """True if `ahead` is missing or obsolete."""
     return is_mirrored(me, peer, leaving) if me.ahead else is_only_copy(me, peer, leaving)
+
+
+def was_needless(fresh: bool, is_refused: bool) -> bool:
+    """True if `ahead` was set for a step that has certainly not happened. An older marker has its own reason."""
+    return fresh and is_refused
+
+
+def may_clear_ahead(drbd: Drbd | None) -> bool:
+    """A marker that was needless stays if the guest's writes reach only this disk by now."""
+    return drbd is None or not drbd.only_copy
+
+
+def may_lack_ahead(drbd: Drbd, yields: bool) -> bool:
+    """In a shutdown: the peer's disk has failed, or the peer has gone off since. The identifiers tell the rest.
+
+    The source of a refused resync has the same identifiers, but it knows the peer's copy as Inconsistent.
+    """
+    return drbd.serves_peer or ((drbd.disk, drbd.peer_disk) == ("UpToDate", "DUnknown") and not yields)
+
+
+def is_newer(drbd: Drbd, volumes: list[Volume]) -> bool:
+    """Of a copy that `may_lack_ahead`: it has writes that the peer's lacks."""
+    return (drbd.connected and drbd.only_copy) or has_own_writes(volumes)

@@ -3,7 +3,7 @@
 from kisscluster.base.problem import Problem
 
 UNSURE = ("down:unsure", "frozen:unsure")  # the copy may well be the newest
-OLD = ("down:old_copy", "down:cut_off", "frozen:old_copy")  # it is known to have fallen behind
+OLD = ("down:old_copy", "down:cut_off", "frozen:old_copy", "down:unmet")  # the other copy is worth waiting for
 
 
 def with_shared_commands(found: list[Problem], me: str) -> list[Problem]:

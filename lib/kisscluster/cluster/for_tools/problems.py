@@ -6,16 +6,18 @@ from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE, NEW, PARTED, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
-from kisscluster.cluster.decide.promote import describe_gap, may_promote
+from kisscluster.cluster.decide.promote import UNCHOSEN, describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import (
     is_overwritten,
     may_go_alone,
+    may_thaw_peer,
     must_stay_frozen,
     only_by_failure,
     running_where,
 )
 from kisscluster.cluster.decide.start_order import NO_MEMORY
+from kisscluster.cluster.decide.unmet import may_lack_writes
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
 STANDALONE = "StandAlone"
@@ -171,8 +173,11 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
     if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)
-    if is_lone_secondary and vm.peer.missing and vm.peer.ahead and not vm.me.ahead:
+    if is_lone_secondary and vm.peer.missing and vm.peer.ahead and (vm.split or not vm.me.ahead):
         return problem("down:newest_missing", vm.name)
+    if may_lack_writes(node, vm):
+        repair = "repair the storage link" if vm.peer.has_disk else "repair that disk"
+        return problem("down:unmet", vm.name, advice="unlock or connect that disk" if vm.peer.missing else repair)
     if not node.maintenance and (waits := _awaits_good_copy(node, vm)):
         return waits
     if node.me.unable and (vm.at_home or not node.alive):
@@ -181,8 +186,8 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = LEAVING
     if not node.links.member:
         pending = DUPLICATE
-    if problem("split:disputed", vm.name) in _copies(node, vm):
-        return problem("down:pending", vm.name, reason="it waits until you choose a copy", advice="")
+    if any(item.topic == "split" for item in _copies(node, vm)) and not vm.connected:
+        return problem("down:pending", vm.name, reason=UNCHOSEN, advice="")
     if node.unsupported and not pending:
         reason = "it does not start by itself until the peer is upgraded"
         return problem("down:pending", vm.name, reason=reason, advice="")._replace(command=f"kc-vm-start {vm.name}")
@@ -263,12 +268,14 @@ def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
             return problem("apart:leaving", vm.name)
         if vm.me.takeover and node.alive and vm.peer.primary:
             return problem("apart:old_instance", vm.name)
-        if drbd.connection == STANDALONE and not vm.me.takeover:
+        if drbd.connection == STANDALONE and not (vm.me.takeover or may_thaw_peer(node, vm)):
             return problem("apart:standalone", vm.name)
         if node.alive and vm.peer.drbd is None:
             if vm.drbd_age < REPORT_DELAY:
                 return problem("apart:unreported", vm.name, PEER)
             return problem("resource:down", vm.name, PEER, node=PEER)
+        if may_thaw_peer(node, vm):
+            return problem("apart:listening", vm.name)
         if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE and not vm.peer.takeover:
             return problem("apart:standalone", vm.name, PEER)
         is_deliberate = vm.me.takeover or vm.peer.takeover

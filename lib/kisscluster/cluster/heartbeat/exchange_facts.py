@@ -9,7 +9,9 @@ from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import RunFile, RunFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import TAKEOVER, Copy
+from kisscluster.cluster.decide.identifiers import Standing
 from kisscluster.cluster.decide.sync_marks import next_even, next_yields
+from kisscluster.cluster.decide.unmet import has_written_alone
 from kisscluster.cluster.heartbeat.liveness import Liveness
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
 from kisscluster.cluster.heartbeat.peer_nic import Card
@@ -22,7 +24,7 @@ FOLDERS = (
     Run.DEFINITION, Run.SHOWN, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
     Run.LOCAL.folder(Flags.GENERATION), Run.FREEZING, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE, Run.OLD_KEYS,
     Run.USB, Run.PROGRESS, Run.OFFER, Run.STAYS_PAUSED, Run.WIRED, Run.OFFLINE, Run.AUTH, Run.MISSING_DISK,
-    Run.CRASHED,
+    Run.CRASHED, Run.UNMET,
 )
 SUBFOLDERS = frozenset[str](FOLDERS)
 MARKS = (Run.EVEN.prefix, Run.YIELDS.prefix)
@@ -56,6 +58,7 @@ class FactExchange:
         self.facts: Facts = {}  # this node's facts as last read
         self.migrations: Facts = {}  # those of them that the peer waits for during a migration
         self.written: dict[str, str] = {}
+        self.alone: set[str] = set()  # the guests whose writes have reached only this copy since the two last met
         self.failed = 0
         self.published = True  # could `alive` be written?
         in_folders = [*run.below(Run.DRBD), *run.below(Run.HUNG), *run.below(Run.PEER)]
@@ -71,7 +74,8 @@ class FactExchange:
 
     def local(self, liveness: Liveness) -> dict[str, str]:
         """Read the facts that this node sends to the peer."""
-        facts: Facts = {Run.DRBD / name: str(state) for name, state in self.kernel().items() if is_vm_name(name)}
+        disks = self.kernel()
+        facts: Facts = {Run.DRBD / name: str(state) for name, state in disks.items() if is_vm_name(name)}
         facts |= self._folder(Run.CLAIM)
         facts |= self._folder(Run.LOCAL)
         present = {Run.LOCAL.prefix + name for name in self.run.names(Run.LOCAL)}  # most folders are never made
@@ -87,6 +91,8 @@ class FactExchange:
         ahead = [vm for vm in self._vms(facts, liveness) if self.state.has(Var.AHEAD / vm)]
         # The marker `takeover` travels as the value, because 0.10 would drop a heartbeat with a new kind of fact
         facts |= {Var.AHEAD / vm: TAKEOVER if self.state.has(Var.TAKEOVER / vm) else "" for vm in ahead}
+        self.alone = {vm for vm, disk in disks.items() if has_written_alone(vm in self.alone, disk)}
+        facts |= {Run.UNMET / vm: Standing.WROTE_ALONE for vm in self.alone.difference(ahead)}
         old = self.facts
         self.facts = {name: value for name, value in facts.items() if old.get(name) == value or is_fact(name, value)}
         return self.facts

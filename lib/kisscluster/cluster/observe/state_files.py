@@ -210,6 +210,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -
         ahead=ahead,
         takeover=takeover,
         missing=run.read(Run.MISSING_DISK.at(whose) / name) or "",
+        unmet=run.read(Run.UNMET.at(whose) / name) or "",
         running=run.has(Run.RUNNING.at(whose) / name),
         failed=run.has(Run.FAILED.at(whose) / name),
         off=run.has(Run.OFF.at(whose) / name),

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kisscluster.base.run import Completed, Runner
-from kisscluster.cluster.act.drbd import has_diverged
+from kisscluster.cluster.act.drbd import identifiers
+from kisscluster.cluster.decide.identifiers import has_diverged
 
 NEVER = "5A1C7F0000000001:0000000000000000:AB00000000000001:0000000000000000:1:1:0:0:0:0\n"
 WROTE = "5A1C7F0000000003:5A1C7F0000000001:AB00000000000001:0000000000000000:1:1:0:0:0:1\n"
@@ -33,4 +34,4 @@ class FixedRunner(Runner):
 ])
 def test_disk_counts_as_diverged_unless_its_drbd_generation_ids_prove_otherwise(
         status: int, text: str, expected: bool) -> None:
-    assert has_diverged(FixedRunner(Completed(status, text, "")), "web1") is expected
+    assert has_diverged(identifiers(FixedRunner(Completed(status, text, "")), "web1")) is expected

@@ -153,7 +153,7 @@ def test_only_markers_changes_ahead() -> None:
 def test_heartbeats_carry_the_folders_below_local() -> None:
     """kc-heartbeat makes up two of them itself, and the peer has no use for local/stopping."""
     folders = {name for name in NAMES.values() if isinstance(name, RunFolder) and name.startswith(Run.LOCAL.prefix)}
-    assert folders - set(FOLDERS) == {Run.SENT_HUNG, Run.SENT_SNAPSHOT, Run.STOPPING}
+    assert folders - set(FOLDERS) == {Run.SENT_HUNG, Run.SENT_SNAPSHOT, Run.PARTLY_GOOD, Run.STOPPING}
 
 
 def test_mypy_refuses_a_misspelt_name_a_bare_string_and_a_name_of_the_wrong_kind() -> None:

@@ -75,7 +75,7 @@ def test_guest_on_a_partly_failed_copy_stays_frozen_after_the_peers_reboot_until
 within 3 web1 is frozen on node1
 within 15 web1 is StandAlone on node1
 power on node2
-within 20 node1 says its disk on node1 is not whole
+within 20 node1 says only a part of its disk is good on node1
 type node1 [107] kc-adjust web1
 for 8 web1 is frozen on node1
 power off node1

@@ -422,8 +422,8 @@ ALARMS = {
         topic=OUTAGE),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
-    "frozen:partly_good": Row(CRITICAL, "its writes stay frozen: its disk on this node is not whole, and the peer "
-        "has rebooted", "", "reset this node: first read `frozen` in /usr/share/doc/kisscluster/trouble.md"),
+    "frozen:partly_good": Row(CRITICAL, "its writes stay frozen: only a part of its disk is good on this node, and the "
+        "peer has rebooted", "", "reset this node: first read `frozen` in /usr/share/doc/kisscluster/trouble.md"),
     "frozen:peer_may_run": Row(CRITICAL, *MAY_RUN),
     "frozen:old_copy": Row(CRITICAL, *ACCEPT),
     "frozen:unsure": Row(CRITICAL, *ACCEPT),

@@ -58,6 +58,7 @@ class Run:
     SENT_HUNG = RunFolder("local/hung").by("disk_watch")  # HUNG
     SENT_NO_RESET = RunFile("local/noreset").by("disk_watch")  # NO_RESET
     SENT_SLOW = RunFile("local/slow").by("disk_watch")  # SLOW
+    PARTLY_GOOD = RunFolder("local/partly").by("exchange_facts")  # only some volumes of a primary copy are good
     SENT_SNAPSHOT = RunFolder("local/snapshot").by("exchange_facts")  # SNAPSHOT, without the size
 
     # The decision, and kc-failover's work

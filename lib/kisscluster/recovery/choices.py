@@ -8,7 +8,7 @@ from kisscluster.base.problem import Problem
 from kisscluster.base.problem_list import NEXT_WAY
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.for_tools.problems import vm_problems
+from kisscluster.cluster.for_tools.problems import unmet_problem, vm_problems
 
 
 class Dispute(StrEnum):
@@ -47,8 +47,12 @@ class Side(NamedTuple):
 
 
 def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
-    """The line of kc-status that asks for a decision, if there is one. In a split brain, the guest's own line wins."""
-    return next((item for item in reversed(vm_problems(node, vm, "")) if item.key in KINDS), None)
+    """The line of kc-status that asks for a decision, if there is one. In a split brain, the guest's own line wins.
+
+    A stopped guest has no such line, but an unmet copy also holds up its restore.
+    """
+    asked = (item for item in reversed(vm_problems(node, vm, "")) if item.key in KINDS)
+    return next(asked, None) or (None if vm.primary or vm.peer_primary else unmet_problem(node, vm))
 
 
 def is_crossed(vm: VmFacts) -> bool:

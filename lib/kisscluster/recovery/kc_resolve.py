@@ -174,6 +174,7 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         markers.set_ahead(call, local, name)
         call.remove(local.state, Var.SPLIT_BRAIN / name)
+        call.remove(local.run, Run.UNMET / name)
         await_end_of_yield(call, local, name)
         keep_old_instance_out(call, local, case.vm)
         if must_force(case.facts) and case.facts.has_several_volumes:

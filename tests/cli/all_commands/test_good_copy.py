@@ -87,22 +87,20 @@ def test_frozen_guest_on_a_partly_good_copy_does_not_connect_to_a_rebooted_peer(
     assert ("reset node1" in status(node)) == (facts["peer/drbd/web1"] == REBOOTED)
 
 
-@pytest.mark.parametrize(("volumes", "facts", "connects"), [
-    (1, {"peer/drbd/web1": DISCONNECTED}, True),
-    (1, {"peer/drbd/web1": PRIMARY_ALONE}, True),
-    (1, {"peer/drbd/web1": FROZEN}, False),
-    (1, {"peer/drbd/web1": FROZEN, "peer/ahead/web1": ""}, True),
-    (1, {"peer/drbd/web1": PRIMARY}, False),
-    (1, {"peer/drbd/web1": None}, False),
-    (1, {"peer/drbd/web1": DISCONNECTED, "links": DEAD}, False),
-    (2, {"peer/drbd/web1": FAILED_FROZEN}, True),
-    (2, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Failed")}, False),
-    (1, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Inconsistent")}, True),
-    (2, {"peer/drbd/web1": FROZEN.replace("UpToDate", "Inconsistent")}, False),
+@pytest.mark.parametrize(("facts", "connects"), [
+    ({"peer/drbd/web1": DISCONNECTED}, True),
+    ({"peer/drbd/web1": PRIMARY_ALONE}, True),
+    ({"peer/drbd/web1": FROZEN}, False),
+    ({"peer/drbd/web1": FROZEN, "peer/ahead/web1": ""}, True),
+    ({"peer/drbd/web1": PRIMARY}, False),
+    ({"peer/drbd/web1": None}, False),
+    ({"peer/drbd/web1": DISCONNECTED, "links": DEAD}, False),
+    ({"peer/drbd/web1": FAILED_FROZEN}, True),
+    ({"peer/drbd/web1": FAILED_FROZEN, "peer/local/partly/web1": ""}, False),
 ], ids=["secondary", "alone", "frozen", "frozen and ahead", "about to freeze", "no report", "silent", "no disk",
-        "partly failed", "one incomplete volume", "perhaps partly good"])
-def test_booted_copy_connects_only_if_that_confirms_no_waiting_write(node, volumes, facts, connects):
-    node.volume_states("web1", *[REBOOTED.replace("WFConnection", "StandAlone")] * volumes)
+        "partly good"])
+def test_booted_copy_connects_only_if_that_confirms_no_waiting_write(node, facts, connects):
+    node.drbd("web1", REBOOTED.replace("WFConnection", "StandAlone"))
     node.facts(facts)
     assert ("adjust:web1" in node.call("kc-failover").stdout) == connects
     node.call("kc-adjust", "web1")

@@ -166,7 +166,7 @@ class Administrator:
         self.still_waits = status is None and world.mirrors[self.vm].sides[way.node].backing.hangs
         has_given_up = status == 0 and "--keep" in command and is_warned and not peer.on
         self.has_forced |= has_given_up and self.vm in way.text and not machine.has_room_for(self.vm)
-        world.judge.excused.update(splits)  # Exception "chosen split"
+        world.judge.given_up |= dict.fromkeys(splits, peer.name)
         prefix = f"{command.split()[0]}: "
         errors = [line.removeprefix(prefix) for _, _, line in world.lines[before:] if line.startswith(prefix)]
         text = output.getvalue() + machine.config.names.put("\n".join(errors))

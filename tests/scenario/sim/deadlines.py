@@ -64,6 +64,9 @@ class Deadlines:
         self._look_at_lan()
         if self.blind > BLIND and self.parted < PARTED:
             world.judge.excuse()  # Exception "split"
+        for vm, node in world.judge.given_up.items():  # Exception "chosen split"
+            if works(world.machines[node]) and world.truth.silent[world.machines[node].peer].holds:
+                world.judge.excused.add(vm)
         if world.judge.excused:
             return
         self.permissions.look()

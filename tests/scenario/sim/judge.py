@@ -30,6 +30,7 @@ class Judge:
         self.longest: dict[str, float] = {}  # VM: the longest time between two of them
         self.excused: set[str] = set()  # VMs that two nodes may write to: nothing can avoid it in this run
         self.loss_accepted: set[str] = set()
+        self.given_up: dict[str, str] = {}  # VM: the node that was ahead and off when a person kept the other copy
         self.forked: set[str] = set()
         self.booted: dict[str, float] = {}  # VM: the boot of the instance that made the last acknowledged write
         self.kept: set[tuple[str, str]] = set()  # (VM, node): is ahead because the peer's disk failed, and went nowhere

@@ -36,6 +36,6 @@ def awaits_disk(call: Call, name: str) -> bool:
         _start_raid_timers(call)
     elif before is not None:
         call.log(f"{name}: its disk has appeared")
-    with suppress(OSError):  # a full /run must not keep a disk from being attached
+    with suppress(OSError):  # a full /run must not hide which disk is missing
         call.write_or_remove(call.run, Run.MISSING_DISK / name, _value(before) if missing else "")
     return bool(missing)

@@ -134,7 +134,7 @@ def work(call: Call) -> int:
                 call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
                 return Exit.UNSAFE
             agree_with_peer(call, vm.name)
-        if not (facts.me.has_disk or facts.connected or facts.primary):
+        if not (facts.me.has_disk or facts.primary or (facts.connected and facts.peer.has_disk)):
             read_copy(call, local, facts)
         if not facts.deaf:  # frozen writes must not wait for it
             close_ports(call.runner, local.config)

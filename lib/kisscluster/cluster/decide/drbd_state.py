@@ -51,12 +51,11 @@ class Drbd(NamedTuple):
             return volumes[0]
         disconnected = [v.connection for v in volumes if not v.connected]
         connected = [v.connection for v in volumes if v.connected]
-        disks = {v.disk for v in volumes}
         return cls(
             min(disconnected, key=CONNECTIONS.index) if disconnected else max(connected, key=CONNECTIONS.index),
             min((v.role for v in volumes), key=ROLES.index),
             min((v.peer_role for v in volumes), key=ROLES.index),
-            "Failed" if disks > {"Diskless"} else min(disks, key=DISKS.index),  # the peer must see the difference
+            min((v.disk for v in volumes), key=DISKS.index),
             min((v.peer_disk for v in volumes), key=DISKS.index),
             any(v.frozen for v in volumes),
             tuple(volumes),
@@ -86,6 +85,10 @@ class Drbd(NamedTuple):
     @property
     def partly_failed(self) -> bool:
         return self.disk in FAILED_DISK and not self.is_detached
+
+    @property
+    def partly_good(self) -> bool:
+        return self.disk not in GOOD_DISK and any(volume.disk in GOOD_DISK for volume in self.volumes)
 
     @property
     def connected(self) -> bool:

@@ -180,6 +180,7 @@ class Copy(NamedTuple):
     takeover: bool = False  # it has taken the guest over, and must not connect to an old instance
     missing: str = ""  # not empty while its disk has not appeared there, so that its resource stays down
     unmet: str = ""  # its `Standing`, until this copy has met the other since it was attached
+    partly_good: bool = False  # of the peer, whose report lacks the volumes
     running: bool = False
     failed: bool = False  # its QEMU failed too often there
     off: bool = False  # the guest powered itself off there

@@ -148,7 +148,8 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
         return [Action(Verb.ADJUST, vm.name, "the peer no longer uses its disk")]
     if vm.me.takeover and mine is not None and mine.connection != "StandAlone":
         return [Action(Verb.ADJUST, vm.name, "the peer may still use its disk")]
-    if node.maintenance:
+    is_half_up = vm.me.unmet and vm.me.has_disk and mine is not None and mine.connection == "StandAlone"
+    if node.maintenance and not (is_half_up and may_reconnect(node, vm)):  # it completes a typed kc-adjust
         return []
     if mine is None:
         return [Action(Verb.ADJUST, vm.name, "its DRBD resource is not up here")]

@@ -58,8 +58,11 @@ def verdict_for_tools(node: NodeFacts, vm: VmFacts) -> Verdict:
         return Verdict(Promotion.WAIT, "its disk on this node is missing: see kc-status")
     if drbd is None:
         return Verdict(Promotion.WAIT, "its DRBD disk is not up on this node")
-    if may_lack_writes(node, vm) and not vm.peer_primary:
-        return Verdict(Promotion.WAIT, "the peer's copy may have the last writes")
+    is_used_there = vm.peer_primary and (node.alive or drbd.connected)
+    if awaits_choice(node, vm) and not is_used_there:
+        return Verdict(Promotion.WAIT, UNCHOSEN)
+    if may_lack_writes(node, vm) and not is_used_there:
+        return Verdict(Promotion.WAIT, "the peer's copy may have the last writes: see kc-resolve")
     return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd)
 
 
@@ -81,9 +84,7 @@ def _disconnected(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Verdict:
         return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
     if (vm.peer_primary and node.alive) or runs_unheard(node, vm):
         return Verdict(Promotion.REFUSE, "the disks are not connected, and the peer uses its own")
-    if awaits_choice(node, vm):
-        return Verdict(Promotion.WAIT, UNCHOSEN)
-    heard = not node.alive or vm.peer.has_reported
+    heard = not node.alive or vm.peer.drbd is not None or vm.peer.yields or vm.peer.ahead
     if heard and may_go_alone(node, vm):
         return Verdict(Promotion.GO_ALONE, "the disks are not connected, and the other copy cannot be newer")
     if vm.peer.ahead:

@@ -125,8 +125,16 @@ def knows_split_brain(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def awaits_choice(node: NodeFacts, vm: VmFacts) -> bool:
-    """No guest starts in a known split brain. kc-resolve makes one on purpose beside a peer that lacks its disk."""
-    return vm.split or (vm.split_brain and node.alive and vm.peer.has_disk)
+    """No guest starts in a known split brain, unless a person has chosen this copy.
+
+    The peer has then removed its marker. If it lacks its disk, kc-resolve has removed `split-brain` and `unmet` here.
+    """
+    if vm.me.drbd is None or vm.me.drbd.has_met:
+        return False
+    if not (vm.me.ahead and (node.alive or vm.connected)):
+        return vm.split
+    peer_may_be_ahead = vm.peer.ahead or (vm.connected and vm.peer.drbd is None)
+    return peer_may_be_ahead and (vm.split or vm.peer.has_disk or bool(vm.me.unmet))
 
 
 def is_overwritten(node: NodeFacts, vm: VmFacts) -> bool:
@@ -216,33 +224,29 @@ def depends_on_peer(vm: VmFacts) -> bool:
     return vm.primary and not needs_own_disk
 
 
-def _needs_peers_copy(disk: str, has_several_volumes: bool) -> bool:
-    """No volume of this copy is good, so DRBD sends its waiting writes to the peer again."""
-    return disk == "Diskless" or not (disk in GOOD_DISK or has_several_volumes)
-
-
 def must_stay_frozen(node: NodeFacts, vm: VmFacts) -> bool:
     """If a rebooted peer connects to a partly good copy, DRBD confirms writes that no whole copy has.
 
     A reboot leaves the peer's copy only Consistent.
     """
-    is_partly_good = not (vm.me.disk in GOOD_DISK or _needs_peers_copy(vm.me.disk, vm.has_several_volumes))
+    drbd = vm.me.drbd
+    is_partly_good = drbd is not None and drbd.waiting and drbd.partly_good and depends_on_peer(vm)
     may_have_rebooted = not node.alive or vm.peer.disk in ("", "Consistent")
-    return is_partly_good and vm.frozen and not vm.connected and depends_on_peer(vm) and may_have_rebooted
+    return is_partly_good and may_have_rebooted
 
 
 def may_thaw_peer(node: NodeFacts, vm: VmFacts) -> bool:
     """A frozen disk confirms its waiting writes when a rebooted peer calls ("A booted node listens first").
 
-    A primary that still counts as connected is about to freeze.
+    A primary that still counts as connected is about to freeze. One without any good volume needs the connection.
     """
     mine, its = vm.me.drbd, vm.peer.drbd
     if node.missing or (mine is not None and (mine.connection, mine.disk) != ("StandAlone", "Consistent")):
         return False
     if node.stale or not node.alive or its is None:
         return True
-    may_connect = vm.peer.ahead or _needs_peers_copy(its.disk, mine is None or mine.has_several_volumes)
-    return its.primary and not (its.running_alone or may_connect)
+    has_good_volume = its.disk in GOOD_DISK or vm.peer.partly_good
+    return its.primary and has_good_volume and not (its.running_alone or vm.peer.ahead)
 
 
 def must_not_connect(node: NodeFacts, vm: VmFacts) -> bool:

@@ -9,6 +9,7 @@ from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import UNCHOSEN, describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import (
+    awaits_choice,
     is_overwritten,
     may_go_alone,
     may_thaw_peer,
@@ -168,16 +169,17 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     for copy, name, there in ((vm.me, ME, ""), (vm.peer, PEER, PEER)):
         if (copy.failed or copy.off) and (node.alive or not there):
             return problem("down:crashing" if copy.failed else "down:off", vm.name, there, node=name)
+    if drbd is None and vm.me.unmet and not vm.me.missing and _silent(node):  # kc-adjust has failed to attach it
+        return problem("down:no_disk", vm.name)
     if is_lone_secondary and _silent(node) and not may_promote(node, vm):
         return _needs_administrator(node, vm, False)
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
     if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)
-    if is_lone_secondary and vm.peer.missing and vm.peer.ahead and (vm.split or not vm.me.ahead):
+    if is_lone_secondary and vm.peer.missing and vm.peer.ahead and (awaits_choice(node, vm) or not vm.me.ahead):
         return problem("down:newest_missing", vm.name)
-    if may_lack_writes(node, vm):
-        repair = "repair the storage link" if vm.peer.has_disk else "repair that disk"
-        return problem("down:unmet", vm.name, advice="unlock or connect that disk" if vm.peer.missing else repair)
+    if unmet := unmet_problem(node, vm):
+        return unmet
     if not node.maintenance and (waits := _awaits_good_copy(node, vm)):
         return waits
     if node.me.unable and (vm.at_home or not node.alive):
@@ -186,7 +188,7 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         pending = LEAVING
     if not node.links.member:
         pending = DUPLICATE
-    if any(item.topic == "split" for item in _copies(node, vm)) and not vm.connected:
+    if problem("split:disputed", vm.name) in _copies(node, vm) or (vm.split_brain and awaits_choice(node, vm)):
         return problem("down:pending", vm.name, reason=UNCHOSEN, advice="")
     if node.unsupported and not pending:
         reason = "it does not start by itself until the peer is upgraded"
@@ -194,6 +196,18 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
     waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
+
+
+def unmet_problem(node: NodeFacts, vm: VmFacts) -> Problem | None:
+    if not may_lack_writes(node, vm):
+        return None
+    ways = (
+        (vm.peer.missing, "unlock or connect that disk"),
+        (vm.peer.has_disk, "repair the storage link"),
+        (vm.peer.disk, "repair that disk"),
+        (True, f"attach that disk with kc-adjust on {PEER}"),
+    )
+    return problem("down:unmet", vm.name, advice=next(way for applies, way in ways if applies))
 
 
 def _awaits_good_copy(node: NodeFacts, vm: VmFacts) -> Problem | None:

@@ -76,6 +76,7 @@ class FactExchange:
         """Read the facts that this node sends to the peer."""
         disks = self.kernel()
         facts: Facts = {Run.DRBD / name: str(state) for name, state in disks.items() if is_vm_name(name)}
+        facts |= {Run.PARTLY_GOOD / name: "" for name, disk in disks.items() if disk.primary and disk.partly_good}
         facts |= self._folder(Run.CLAIM)
         facts |= self._folder(Run.LOCAL)
         present = {Run.LOCAL.prefix + name for name in self.run.names(Run.LOCAL)}  # most folders are never made

@@ -211,6 +211,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -
         takeover=takeover,
         missing=run.read(Run.MISSING_DISK.at(whose) / name) or "",
         unmet=run.read(Run.UNMET.at(whose) / name) or "",
+        partly_good=run.has(Run.PARTLY_GOOD.at(whose) / name),
         running=run.has(Run.RUNNING.at(whose) / name),
         failed=run.has(Run.FAILED.at(whose) / name),
         off=run.has(Run.OFF.at(whose) / name),

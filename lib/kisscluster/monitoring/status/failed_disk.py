@@ -3,7 +3,7 @@
 from kisscluster.base.config import Vm
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import link_faults, unfit
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
@@ -16,7 +16,7 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts, is_too_large: bool) -
         return ""
     if vm.peer.running and drbd.serves_peer:
         return f"uses the copy on {me}; kc-status on {peer} shows whether it migrates"
-    if not (vm.me.running and drbd.connected and drbd.disk in FAILED_DISK and drbd.peer_disk == "UpToDate"):
+    if not (vm.me.running and drbd.connected and (drbd.disk, drbd.peer_disk) == ("Diskless", "UpToDate")):
         return ""
     why = _obstacle(local, node, vm, is_too_large)
     return f"uses the copy on {peer}, and " + (f"stays here: {why}" if why else "is about to migrate there")
@@ -45,7 +45,7 @@ def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts, is_too_large: bool
 
 def too_large_for_peer(local: LocalNode, vms: list[Vm], disks: dict[str, Drbd]) -> set[str]:
     """Empty unless a disk of this node has failed."""
-    if all(disk.disk not in FAILED_DISK for disk in disks.values()):
+    if all(disk.disk != "Diskless" for disk in disks.values()):
         return set()
     from kisscluster.cluster.observe.migration_queue import room_on_peer  # a healthy node never needs it
 

@@ -24,7 +24,7 @@ def test_half_failed_copy_keeps_its_volumes_and_differs_from_its_line() -> None:
     lines = [f"Connected Primary/Secondary {disk}/UpToDate r" for disk in ("Diskless", "UpToDate")]
     disk = Drbd.worst([Drbd.parse(line) for line in lines])
     assert disk != Drbd.parse(str(disk))
-    assert disk._replace(frozen=True).partly_failed and disk.disk == "Failed" and not disk.uses_peers_copy
+    assert disk._replace(frozen=True).partly_failed and disk.partly_good and not disk.uses_peers_copy
 
 
 def test_demoted_disk_is_not_frozen_although_the_kernel_keeps_the_flag() -> None:

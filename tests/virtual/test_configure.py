@@ -10,6 +10,7 @@ from unittest import mock
 
 import pytest
 
+from kisscluster.cluster.decide.drbd_config import LAST_WORD
 from tests.lab import package, playbook, setup, virtual
 from tests.lab.pair import NODES
 from tests.lab.playbook import Step, kind
@@ -96,6 +97,39 @@ def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site
     assert [text.split() for text in site.nodes.both("lvs --noheadings -o lv_name vg1", SLOW)] == [
         ["a", "a.1", "a.2", "c", "c.1"]
     ] * 2
+
+
+# As an earlier release has left it: the device is a multiple of 256 KiB, and a resync has skipped its end
+BAD_DEVICE = (7004 << 20) - LAST_WORD
+END = f"bs={LAST_WORD} count=1 status=none"
+QEMU = ("mkdir -p /run/kisscluster/vm/old && qemu-system-x86_64 -M none -display none -daemonize -pidfile /run/old.pid "
+        "-qmp unix:/run/kisscluster/vm/old/qmp,server=on,wait=off "
+        "-blockdev host_device,node-name=disk0,cache.direct=on,filename=/dev/drbd/by-res/old/0")
+
+
+@pytest.mark.hours
+def test_disk_of_a_bad_size_is_enlarged_and_the_peer_gets_the_running_guests_end(site: Site) -> None:
+    nodes, place = site.nodes, BAD_DEVICE // LAST_WORD - 1
+    nodes.both("truncate -s 8G /srv/pv && vgcreate vg2 $(losetup --find --show /srv/pv)", SLOW)
+    site.define("old", "disks: [6900M]\npool: vg2\n")
+    site.apply()
+    nodes.both("lvextend --size 7004M vg2/old", SLOW)
+    nodes.run("node1", f"drbdadm primary old && drbdadm -- --assume-clean resize old && {QEMU}", SLOW)
+    for node in NODES:
+        nodes.run(node, f"yes {node} | dd of=/dev/vg2/old seek={place} iflag=fullblock oflag=direct {END}", SLOW)
+    read_end = f"dd if=/dev/vg2/old skip={place} iflag=direct {END} | cksum"
+    size = "cat /sys/class/block/$(basename $(realpath /dev/drbd/by-res/old/0))/size"
+    running, stale = nodes.both(read_end, SLOW)
+    assert running != stale and int(nodes.run("node1", size).stdout) * 512 == BAD_DEVICE
+
+    site.define("old", "disks: [7000M]\npool: vg2\n")
+    assert site.apply() == ["old: disk 0 grown to 7040M"]
+    assert nodes.both(read_end, SLOW) == [running, running]
+    (grown,) = {int(sectors) * 512 for sectors in nodes.both(size)}
+    assert grown % LAST_WORD and str(grown) in nodes.run("node1", "kc-monitor old qmp query-named-block-nodes").stdout
+    assert '"running": true' in nodes.run("node1", "kc-monitor old qmp query-status", SLOW).stdout
+    assert not site.play().rounds
+    nodes.run("node1", "kill $(cat /run/old.pid) && until drbdadm secondary old; do sleep 1; done", SLOW)
 
 
 def test_image_import_interrupted_at_any_step_is_finished_by_the_next_run(site: Site) -> None:

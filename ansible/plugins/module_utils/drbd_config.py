@@ -22,7 +22,7 @@ OPTIONS = """\
 """
 TOKEN = r'#.*|"(?:\\.|[^"\\])*"|[{};]|[^\s{};"#]+'
 ABSENT_VOLUME = "# volume {} is absent"  # a line in the resource of a guest whose later disks keep their places
-BAD_SIZE = "at this size, DRBD can leave the last 256 KiB out of a resync"
+LAST_WORD = 64 * 4096  # bytes of a device that the last word of its bitmap covers
 
 
 def _statements(text: str) -> Iterator[tuple[list[str], list[str] | None, slice]]:

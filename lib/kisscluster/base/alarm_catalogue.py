@@ -416,6 +416,9 @@ ALARMS = {
         "data there", *MEND),
     "unequal:few": Row(WARNING, "its two copies are not the same, {result}: swap can cause that, but so can a failing "
         "disk", *MEND, stops_upgrade=False),
+    "size:bad": Row(WARNING, "at the size of its disk {number}, DRBD can leave the last 256 KiB out of a resync",
+        "kc-configure", "the command enlarges it once both copies are in sync; for a disk that you made by hand, see "
+        "`size` in /usr/share/doc/kisscluster/trouble.md", stops_upgrade=False),
     "uncompared:overdue": Row(WARNING, "its two copies were not compared to the end for over a month; {reason}",
         "kc-compare --share 100 {vm}", "the command compares without pauses, which slows the guest's disk"),
     "frozen:waiting": Row(CRITICAL, "its writes are frozen: they continue once a good copy of its disk is reached",

@@ -16,6 +16,7 @@ from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, seed_disk
 from kisscluster.configure.decide import stages
@@ -76,6 +77,7 @@ def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tu
         if name in states:
             resource.state = str(states[name])
             resource.sizes = {str(number): size for number, size in kernel.sizes(name).items()}
+            resource.bad_sizes = volumes_of_bad_size(name)
         yield name, resource
 
 

@@ -31,6 +31,10 @@ DEFAULTS = {"node": "node1", "memory": 64, "cpus": 1, "bridge": "br0", "disks": 
 OK = Completed(0, "", "")
 
 
+def device_size(disk: int) -> int:
+    return disk - METADATA
+
+
 class Died(BaseException):
     """The node's part of the run was killed."""
 
@@ -105,7 +109,8 @@ class Node:
         for number, (_, path) in self.up[name].items():
             assert path in self.ids, f"{path} has no meta-data"
             if not self.device(name, number).exists():
-                self.device(name, number).write_bytes(self.file(path).read_bytes()[:-METADATA])
+                data = self.file(path).read_bytes()
+                self.device(name, number).write_bytes(data[: device_size(len(data))])
                 self.file(f"/dev/by-res/{name}").mkdir(parents=True, exist_ok=True)
                 self.file(f"/dev/by-res/{name}/{number}").symlink_to(self.device(name, number))
         self.resync()
@@ -209,9 +214,8 @@ class Node:
             self.primary.discard(name)
         elif verb == "resize":
             assert name in self.primary
-            os.truncate(
-                self.device(name, int(number)), min(one.file(path).stat().st_size for one in self.pair.nodes) - METADATA
-            )
+            size = min(one.file(path).stat().st_size for one in self.pair.nodes)
+            os.truncate(self.device(name, int(number)), device_size(size))
             self.flush(name, int(number))
         else:
             assert verb == "disconnect"

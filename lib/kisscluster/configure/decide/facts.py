@@ -74,6 +74,7 @@ class Resource(Numbers):
     external: list[int] = field(default_factory=list)  # the volumes with external meta-data
     state: str = ""  # as Drbd.parse reads it; empty if the resource is down
     sizes: dict[str, int] = field(default_factory=dict)  # bytes of each volume that is up, by its number
+    bad_sizes: list[int] = field(default_factory=list)  # those of them whose size DRBD mishandles
 
     def has(self, number: int) -> bool:
         """In its file, or still in the kernel."""

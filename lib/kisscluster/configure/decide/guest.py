@@ -17,7 +17,7 @@ from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.cloud_init import Seed
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
-from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume, removal_key
+from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume, pool_of, removal_key
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
@@ -113,11 +113,37 @@ class Guest:
         return dict.fromkeys(EXTRA_VOLUMES, EXTRA_SIZE) | self.definition.sizes
 
     def volume_size(self, volume: Volume) -> int:
-        """Bytes with the meta-data. A size that DRBD mishandles is passed over, unless a node's disk has it already."""
+        """Bytes with the meta-data. A size that DRBD mishandles is passed over.
+
+        Disks that have such a size keep it until they are in sync, so that a lost copy can always be replaced.
+        """
         size = with_metadata(self.sizes[volume.number])
-        safe = -(-size // BITMAP_SPAN) * BITMAP_SPAN + MIB if is_bad_size(without_metadata(size)) else size
+        extents = [node.extents.get(pool_of(volume.path), MIB) for node in self.nodes]
+        rounded = min(-(-size // extent) * extent for extent in extents)
+        safe = -(-rounded // BITMAP_SPAN) * BITMAP_SPAN + MIB if is_bad_size(without_metadata(rounded)) else size
         disks = [node.disks[volume.path] for node in self.nodes if volume.path in node.disks]
-        return size if any(size <= disk.size < safe for disk in disks) else safe
+        return size if disks and all(size <= disk.size < safe for disk in disks) and not self.in_sync else safe
+
+    def size_in_use(self, volume: Volume) -> int:
+        """Bytes of its DRBD device; 0 if that is down."""
+        resources = filter(None, map(self.resource, self.nodes))
+        return max((found.sizes.get(str(volume.number), 0) for found in resources), default=0)
+
+    def has_bad_size(self, volume: Volume) -> bool:
+        return any(volume.number in found.bad_sizes for found in filter(None, map(self.resource, self.nodes)))
+
+    def leaves_bad_size(self, volume: Volume) -> bool:
+        """Its disks are enlarged in this run, or were in an interrupted one."""
+        is_fixed = any(self.is_fixed(node, volume) for node in self.nodes)
+        is_larger = without_metadata(self.volume_size(volume)) > self.size_in_use(volume)
+        return self.has_bad_size(volume) and is_larger and not is_fixed
+
+    @property
+    def in_sync(self) -> bool:
+        """Both nodes have good copies and the same configuration, so a refusal cannot cost the guest its failover."""
+        is_even = all(state and state.even for state in map(self.state, self.nodes))
+        is_same = len({node.confs.get(self.name) for node in self.nodes}) == 1
+        return len(self.nodes) > 1 and is_even and is_same and not self.old_name
 
     @cached_property
     def conf(self) -> str:

@@ -138,6 +138,7 @@ class Attempt:
         out = rounds(self.absent + self.present, stages.mark, stages.release)
         out[0] = self.register.steps() + out[0]
         out += rounds(self.absent, stages.remove_disks, stages.forget_disks, self.register.close)
+        out += rounds(self.present, stages.rewrite_ends)
         out += rounds(self.present, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
         out += rounds(self.present, stages.grow)
         out += rounds([guest for guest in self.present if not guest.fills], *last)

@@ -9,12 +9,12 @@ from dataclasses import replace
 from itertools import accumulate
 
 from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP_RECORDS
-from kisscluster.base.definition_text import size_text
+from kisscluster.base.definition_text import MIB, size_text
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.configure.decide import conf_text, steps
 from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Volume
-from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
+from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, without_metadata
 from kisscluster.configure.decide.steps import Step
 from kisscluster.hypervisor.hardware import volume_name
 
@@ -84,6 +84,13 @@ def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
             yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
 
+def rewrite_ends(guest: Guest, node: Node) -> Iterator[Step]:
+    """Before the disks are enlarged: DRBD then grows by itself at a reconnect, and the old end is no longer known."""
+    source = next((one for one in guest.nodes if (state := guest.state(one)) and state.primary), guest.home)
+    if node is source and guest.in_sync:
+        yield from (steps.RewriteEnd(volume.number) for volume in filter(guest.leaves_bad_size, guest.volumes))
+
+
 def attach(guest: Guest, node: Node) -> Iterator[Step]:
     """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
     found = guest.resource(node) if guest.name in node.resources else None
@@ -92,7 +99,7 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
     for volume, disk, size in wanted:
         if not disk or NEW_TAG in disk.tags:
             has_data = not all(guest.is_empty(one, volume) for one in guest.nodes)
-            resynced = has_data and _size_in_use(guest, volume) >= guest.sizes[volume.number]
+            resynced = has_data and guest.size_in_use(volume) >= guest.sizes[volume.number]
             is_replacement = guest.was_removed(volume) and not resynced
             yield steps.CreateDisk(volume.path, size, bool(disk), resynced, must_be_zeroed=is_replacement)
     text = "" if guest.keeps_resource(node) else guest.resource_text(node)
@@ -111,7 +118,7 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
     for volume, disk, size in wanted:
         can_grow = not guest.is_fixed(node, volume) and not is_alone(guest.nodes)
         if disk and disk.size < size and can_grow:
-            grows = _size_in_use(guest, volume) < guest.sizes[volume.number]  # then Grow reports it
+            grows = guest.size_in_use(volume) < _size_to_use(guest, volume)  # then Grow reports it
             yield steps.EnlargeDisk(volume.path, size, disk.thin, words="" if grows else _grown(guest, volume))
     if _joins(guest, node):
         yield steps.Define(guest.conf, words=f"added to {node.name}")
@@ -122,14 +129,15 @@ def _joins(guest: Guest, node: Node) -> bool:
     return guest.name not in node.confs and any(guest.name in one.confs for one in guest.nodes)
 
 
-def _size_in_use(guest: Guest, volume: Volume) -> int:
-    """Bytes of its DRBD device; 0 if that is down."""
-    resources = filter(None, map(guest.resource, guest.nodes))
-    return max((found.sizes.get(str(volume.number), 0) for found in resources), default=0)
+def _size_to_use(guest: Guest, volume: Volume) -> int:
+    """The least bytes that its DRBD device must have."""
+    size = guest.sizes[volume.number]
+    grows_unasked = guest.leaves_bad_size(volume) and size <= guest.size_in_use(volume)
+    return without_metadata(guest.volume_size(volume)) // MIB * MIB if grows_unasked else size
 
 
 def _grown(guest: Guest, volume: Volume) -> str:
-    return f"{volume_name(volume.number)} grown to {size_text(guest.sizes[volume.number])}"
+    return f"{volume_name(volume.number)} grown to {size_text(_size_to_use(guest, volume))}"
 
 
 def _attach_words(guest: Guest, node: Node, rewritten: bool) -> str:
@@ -165,7 +173,7 @@ def grow(guest: Guest, node: Node) -> Iterator[Step]:
     if is_alone(guest.nodes):
         return
     for volume in guest.volumes:
-        size, now = guest.sizes[volume.number], _size_in_use(guest, volume)
+        size, now = _size_to_use(guest, volume), guest.size_in_use(volume)
         new = all(guest.data(one, volume) == Data.NO_METADATA for one in guest.nodes)
         begun = any(steps.note(guest.name, volume.number) in one.unfinished for one in guest.nodes)
         is_due = now < size or begun

@@ -67,6 +67,13 @@ class CreateDisk(Step):
 
 
 @dataclass
+class RewriteEnd(Step):
+    """Copy the end of a volume to the peer, where a resync may have left it out."""
+
+    volume: int
+
+
+@dataclass
 class EnlargeDisk(Step):
     path: str
     size: int

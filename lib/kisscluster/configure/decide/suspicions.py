@@ -3,16 +3,14 @@
 from collections.abc import Iterator
 
 from kisscluster.base.definition_text import POOL
-from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
 from kisscluster.configure.decide.facts import Volume, pool_of
-from kisscluster.configure.decide.guest import Guest, without_metadata
+from kisscluster.configure.decide.guest import Guest
 
 MOVE = "/usr/share/doc/kisscluster/move-disks.md"
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
     yield from _inserted_disk(guest)
-    yield from _bad_sizes(guest)
     yield from _removed_disks(guest)
     yield from _other_pool(guest)
     for copy in guest.definition.copies if guest.fills else ():
@@ -51,13 +49,6 @@ def _other_pool(guest: Guest) -> Iterator[str]:
         why = f"existing disks stay in {', '.join(pools)}, and only new ones go there. To move them, "
         why += f"keep their pool, and add the new disk to it: see {MOVE}"
         yield definition.at_source(definition.wrong("pool", why)).line
-
-
-def _bad_sizes(guest: Guest) -> Iterator[str]:
-    for volume in guest.volumes:
-        if is_bad_size(without_metadata(size := guest.volume_size(volume))):
-            why = f"disk {volume.number}: {BAD_SIZE}. Give it {(size >> 30) + 1}G"
-            yield guest.definition.wrong("disks", why).line
 
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:

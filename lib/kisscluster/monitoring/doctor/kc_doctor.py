@@ -23,7 +23,6 @@ from kisscluster.cluster.peer_ssh import log_in
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror, unconfined
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
-from kisscluster.monitoring.doctor.disk_sizes import find_bad_sizes
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
 from kisscluster.monitoring.doctor.passwords import find_public_passwords
 from kisscluster.monitoring.doctor.ping_rate import check_ping_rate
@@ -105,7 +104,6 @@ def work(call: Call) -> int:
     found += find_cut_off(local)
     found += find_public_passwords(local.config)
     found += judge_setup.findings(local.config, vms, facts)
-    found += find_bad_sizes(vms)
     shortage, remarks = find_shortage(local, state_files.node_facts(local), vms)
     found += shortage + [item for item in remarks if item.key == "room:too_many"]
     found += find_same_mac(local, state_files.node_facts(local))

@@ -17,6 +17,7 @@ from kisscluster.cluster.for_tools import problems
 from kisscluster.cluster.for_tools.decisions import with_shared_commands
 from kisscluster.cluster.for_tools.outages import why_unstarted
 from kisscluster.cluster.observe import kernel, resync, state_files
+from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, Record, phase_of
@@ -179,6 +180,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         found = [item for item in found if item.topic not in explained]
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
         found += migrations.find_slowed(local, node, facts)
+        if not node.missing:  # one machine has no resync, and cannot enlarge a disk
+            found += [problem("size:bad", name, number=number) for number in volumes_of_bad_size(name)]
         found = named(local, found + find_overdue(local, node, conf, facts))
         row = guest_row(local, node, conf, facts, found, lacking=lacking.get(name), halted=name in halted,
                         older=name in outdated, too_large=name in too_large)

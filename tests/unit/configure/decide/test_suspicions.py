@@ -60,7 +60,12 @@ def test_new_or_enlarged_volume_avoids_a_size_at_which_drbd_forgets_changes(size
     assert new_sizes(db_plan(size, -(-volume // 4) * 4)) == [volume]  # only node2 lacks it
 
 
-def test_existing_volume_of_such_a_size_stays_and_causes_a_warning() -> None:
-    made = db_plan(7000, 7004)
-    assert new_sizes(made) == [7001]
-    assert ["last 256 KiB" in note and "7G" in note for note in made.notes] == [True]
+def test_new_volume_avoids_such_a_size_if_lvm_would_round_it_up_to_one() -> None:
+    nodes = empty_nodes(request_for({}))
+    for node in nodes:
+        node.extents["vg0"] = 100 << 20
+    assert new_sizes(planned({"db": WEB | {"disks": ["6900M"]}}, nodes=nodes)) == [7041, 7041]
+
+
+def test_new_copy_of_a_volume_of_such_a_size_gets_the_same_size() -> None:
+    assert new_sizes(db_plan(7000, 7004)) == [7001]

@@ -26,7 +26,7 @@ kisscluster:
       kisscluster_disks:
         - /dev/disk/by-id/nvme-EXAMPLE_1
       # The fence command, which the peer runs to switch this node off (exit 0: it is off). Set it for both nodes or neither.
-      # Every user can read it, so put its password into kisscluster_passwords.
+      # Every user can read it, so put its password into kisscluster_passwords. Also set kisscluster_fence_timeout.
       # kisscluster_fence: ""
       # The command that the peer runs to switch this node on, for example after a power cut
       # kisscluster_power_on: ""
@@ -67,8 +67,9 @@ kisscluster:
     # kisscluster_hardware: 11            # virtual hardware version of guests that set none
     # kisscluster_hang_timeout: 120       # seconds until a node whose disk hangs resets itself; 0: never
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
-    # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.
-    #                                     # A new pair gets 30. That risks a split brain: see docs/fencing.md
+    # kisscluster_fence_timeout: ""       # seconds for which a failing fence command is retried; 0: for ever.
+    #                                     # The first fence commands need it. 30 risks a split brain, and 0 an outage:
+    #                                     # see docs/fencing.md
     # kisscluster_backup: /srv/backup     # store for nightly backups: see docs/backup.md; default: none
     # kisscluster_backup_password: "..."  # for a restic repository; keep a copy outside the nodes
     # kisscluster_restic_env: ""          # lines NAME=VALUE with the login of restic's server

@@ -78,7 +78,7 @@ def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_betw
         assert pair.run(node, "systemctl is-enabled kisscluster.target").stdout == "enabled\n"
         assert pair.run(node, "systemctl is-enabled drbd.service", check=False).stdout != "enabled\n"
         conf = pair.read(node, "/etc/kisscluster/kisscluster.conf")
-        assert "\nfence_timeout = 30\n" in conf and "\nhardware = 11\n" in conf
+        assert "fence_timeout" not in conf and "\nhardware = 11\n" in conf
     secrets = {pair.read(node, "/etc/kisscluster/secret") for node in NODES}
     assert len(secrets) == 1 and secrets.pop().strip() not in output
     assert drbd_secret(bare) not in output

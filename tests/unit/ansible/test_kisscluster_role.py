@@ -123,14 +123,16 @@ def test_inventory_overrides_settings_that_were_edited_by_hand(tmp_path: Path) -
 @pytest.mark.parametrize("before", ["", (ROOT / "etc/kisscluster/kisscluster.conf").read_text()], ids=["no", "deb"])
 def test_installation_of_a_new_pair_writes_the_default_settings(tmp_path: Path, before: str) -> None:
     found = written(tmp_path, before=before)
-    (tmp_path / "kisscluster.conf").write_text(FILE.format(lines="hardware = 5\nfence_timeout = 30", fence=""))
+    (tmp_path / "kisscluster.conf").write_text(FILE.format(lines="hardware = 5", fence=""))
     assert found == load(found.file, mine="node1")
 
 
-@pytest.mark.parametrize("fence", ["", "fence = ''  # none", "fence ="])
-def test_installation_adds_a_fence_timeout_to_a_configuration_without_fence_commands(
-        tmp_path: Path, fence: str) -> None:
-    assert written(tmp_path, before=FILE.format(lines="", fence=fence)).fence_timeout == 30
+@pytest.mark.parametrize("fence", ["", "fence = ipmi off"])
+@pytest.mark.parametrize("timeout", [None, 0, 30])
+def test_installation_keeps_the_pairs_fence_timeout_and_adds_none(
+        tmp_path: Path, fence: str, timeout: int | None) -> None:
+    before = FILE.format(lines="" if timeout is None else f"fence_timeout = {timeout}", fence=fence)
+    assert written(tmp_path, before=before).fence_timeout == timeout
 
 
 def test_installation_refuses_a_misspelt_key_in_the_existing_configuration_instead_of_dropping_it(

@@ -95,9 +95,10 @@ argument_specs:
         type: str
         default: ""
         description: >-
-          Seconds for which a failing fence command is retried before the votes alone decide; 0 retries for ever. If empty, a pair
-          keeps its value. A pair with neither a value nor a fence command, such as a new one, gets 30. With a value above 0,
-          both nodes run all guests if they lose each other and both fence commands keep failing.
+          Seconds for which a failing fence command is retried before the votes alone decide; 0 retries for ever. Required with a
+          pair's first fence commands; otherwise, if empty, a pair keeps what it has. With 0, a node that loses power with its
+          management board stops all guests. With a value above 0, both nodes run all guests if they lose each other and both
+          fence commands keep failing.
       kisscluster_hardware:
         type: str
         default: ""

@@ -65,6 +65,9 @@
     fail_msg: Set kisscluster_fence for both nodes, or for neither.
     quiet: true
 
+- name: Check that the first fence commands come with a timeout
+  ansible.builtin.import_tasks: check_fencing.yml
+
 - name: Check that the package has one source
   ansible.builtin.assert:
     that: kisscluster_deb | length == 0 or kisscluster_repository | length == 0

@@ -20,10 +20,10 @@ kisscluster_peer_keys: >-
   {{ [] if kisscluster_absent else
      hostvars[kisscluster_peer]['kisscluster_keys'].results | map(attribute='content') | select('defined') | list }}
 
-# With fence commands, a missing fence_timeout means that fencing must succeed. Only the administrator may change that.
+# No value is a safe default, so only the administrator sets one (tasks/check_fencing.yml).
 kisscluster_fence_seconds: >-
   {{ kisscluster_fence_timeout if kisscluster_fence_timeout | string | length
-     else kisscluster_current.fence_timeout | default('' if kisscluster_current_fences else '30') }}
+     else kisscluster_current.fence_timeout | default('') }}
 
 # Existing guests keep their hardware, even if their configuration does not name it
 kisscluster_machine: >-

@@ -104,6 +104,7 @@ BAD_DEVICE = (7004 << 20) - LAST_WORD
 END = f"bs={LAST_WORD} count=1 status=none"
 QEMU = ("mkdir -p /run/kisscluster/vm/old && qemu-system-x86_64 -M none -display none -daemonize -pidfile /run/old.pid "
         "-qmp unix:/run/kisscluster/vm/old/qmp,server=on,wait=off "
+        "-qmp unix:/run/kisscluster/vm/old/monitor,server=on,wait=off "
         "-blockdev host_device,node-name=disk0,cache.direct=on,filename=/dev/drbd/by-res/old/0")
 
 
@@ -126,7 +127,8 @@ def test_disk_of_a_bad_size_is_enlarged_and_the_peer_gets_the_running_guests_end
     assert site.apply() == ["old: disk 0 grown to 7040M"]
     assert nodes.both(read_end, SLOW) == [running, running]
     (grown,) = {int(sectors) * 512 for sectors in nodes.both(size)}
-    assert grown % LAST_WORD and str(grown) in nodes.run("node1", "kc-monitor old qmp query-named-block-nodes").stdout
+    in_qemu = nodes.run("node1", "kc-monitor old qmp query-named-block-nodes", SLOW).stdout
+    assert grown % LAST_WORD and str(grown) in in_qemu
     assert '"running": true' in nodes.run("node1", "kc-monitor old qmp query-status", SLOW).stdout
     assert not site.play().rounds
     nodes.run("node1", "kill $(cat /run/old.pid) && until drbdadm secondary old; do sleep 1; done", SLOW)

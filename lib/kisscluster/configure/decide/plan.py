@@ -8,7 +8,7 @@ from itertools import chain, product
 
 from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
-from kisscluster.configure.decide import numbers, refusals, seed_refusals, stages, suspicions
+from kisscluster.configure.decide import bad_sizes, numbers, refusals, seed_refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
@@ -138,7 +138,7 @@ class Attempt:
         out = rounds(self.absent + self.present, stages.mark, stages.release)
         out[0] = self.register.steps() + out[0]
         out += rounds(self.absent, stages.remove_disks, stages.forget_disks, self.register.close)
-        out += rounds(self.present, stages.rewrite_ends)
+        out += rounds(self.present, bad_sizes.rewrite_ends)
         out += rounds(self.present, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
         out += rounds(self.present, stages.grow)
         out += rounds([guest for guest in self.present if not guest.fills], *last)

@@ -11,7 +11,7 @@ from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
-from kisscluster.configure.decide import cloud_init, conf_text, resource_text
+from kisscluster.configure.decide import bad_sizes, cloud_init, conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of, removal_key
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
@@ -21,7 +21,6 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
 SECTORS = "see `sectors` in /usr/share/doc/kisscluster/trouble.md"
-BAD_SIZE = "at this size, DRBD can leave the last 256 KiB out of a resync"
 UNIQUE = {"identity": "a UUID", "mac": "an address", "vnc": "a display"}
 
 
@@ -116,7 +115,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
-    return [*_of_old_disks(guest)] or [*errors, *_of_sectors(guest), *_of_bad_sizes(guest), *_of_snapshot(guest)]
+    return [*_of_old_disks(guest)] or [*errors, *_of_sectors(guest), *bad_sizes.errors(guest), *_of_snapshot(guest)]
 
 
 def _of_old_disks(guest: Guest) -> Iterator[Error]:
@@ -142,22 +141,6 @@ def _of_sectors(guest: Guest) -> list[Error]:
             why = f"expected disks with the same sector size, but {path} would have {found}: {SECTORS}"
             return [guest.definition.wrong(_key(volume.number), why)]
     return []
-
-
-def _of_bad_sizes(guest: Guest) -> Iterator[Error]:
-    """An existing guest that is not in sync may need this run to get its second copy back, so only growth waits."""
-    for volume in filter(guest.has_bad_size, guest.volumes):
-        is_fixed = any(guest.is_fixed(node, volume) for node in guest.nodes)
-        size = guest.volume_size(volume)
-        begins_to_grow = all(node.disks[volume.path].size < size for node in guest.nodes if volume.path in node.disks)
-        if (is_fixed and not guest.exists) or (guest.in_sync and not guest.leaves_bad_size(volume)):
-            why = "kc-configure cannot enlarge it: see `size` in /usr/share/doc/kisscluster/trouble.md"
-        elif len(guest.nodes) > 1 and not guest.in_sync and not is_fixed and (begins_to_grow or not guest.exists):
-            why = "it cannot grow while the guest's disks or configurations differ between the nodes: "
-            why += "wait for the resync, or first apply its earlier size"
-        else:
-            continue
-        yield guest.definition.wrong(_key(volume.number), f"{volume.path}: {BAD_SIZE}, and {why}")
 
 
 def _of_images(guest: Guest) -> Iterator[Error]:

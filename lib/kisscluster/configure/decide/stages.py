@@ -84,13 +84,6 @@ def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
             yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
 
-def rewrite_ends(guest: Guest, node: Node) -> Iterator[Step]:
-    """Before the disks are enlarged: DRBD then grows by itself at a reconnect, and the old end is no longer known."""
-    source = next((one for one in guest.nodes if (state := guest.state(one)) and state.primary), guest.home)
-    if node is source and guest.in_sync:
-        yield from (steps.RewriteEnd(volume.number) for volume in filter(guest.leaves_bad_size, guest.volumes))
-
-
 def attach(guest: Guest, node: Node) -> Iterator[Step]:
     """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
     found = guest.resource(node) if guest.name in node.resources else None

@@ -1,4 +1,4 @@
-"""An existing disk of a size that DRBD mishandles is enlarged, or refused. The meta-data make 3 MiB such a size."""
+"""A new disk avoids a size that DRBD mishandles. An existing one is enlarged, or refused."""
 
 from __future__ import annotations
 
@@ -12,15 +12,50 @@ from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import kernel
 from kisscluster.configure.decide import guest
+from kisscluster.configure.decide.facts import OWN_TAG, Data, Disk
+from kisscluster.configure.decide.steps import CreateDisk, EnlargeDisk
 from kisscluster.hypervisor import qemu
 from tests.cli.node import put
 from tests.unit.configure import model
 from tests.unit.configure.model import MIB, Died, Node, Pair
+from tests.unit.configure.planned import WEB, empty_nodes, planned, request_for
 from tests.unit.hypervisor.fake_qemu import serving_qmp
 
 DISK, END = "/dev/vg0/db", 256 << 10
-BAD_DEVICE = 3 * MIB - END
+BAD_DEVICE = 3 * MIB - END  # the fixture gives the model larger meta-data
 GROWN = ["db: disk 0 grown to 3M"]
+
+
+def db_plan(size: int, existing: int = 0):
+    """Both in MiB. `existing`: the volume on node1."""
+    nodes = empty_nodes(request_for({}))
+    if existing:
+        nodes[0].disks["/dev/vg0/db"] = Disk(existing << 20, 4 << 20, [OWN_TAG], data=Data.NEVER_WRITTEN)
+    return planned({"db": WEB | {"disks": [f"{size}M"]}}, nodes=nodes)
+
+
+def new_sizes(made) -> list[int]:
+    assert not made.errors
+    return [step.size >> 20 for one in made.rounds for step in one if isinstance(step, CreateDisk | EnlargeDisk)]
+
+
+@pytest.mark.parametrize("existing", [0, 1028])
+@pytest.mark.parametrize(("size", "volume"), [(6911, 6912), (6912, 7041), (7000, 7041), (7039, 7041), (7168, 7169)])
+def test_new_or_enlarged_volume_avoids_a_size_at_which_drbd_forgets_changes(size, volume, existing) -> None:
+    made = db_plan(size, existing)
+    assert new_sizes(made) == [volume, volume] and not made.notes
+    assert new_sizes(db_plan(size, -(-volume // 4) * 4)) == [volume]  # only node2 lacks it
+
+
+def test_new_volume_avoids_such_a_size_if_lvm_would_round_it_up_to_one() -> None:
+    nodes = empty_nodes(request_for({}))
+    for node in nodes:
+        node.extents["vg0"] = 100 << 20
+    assert new_sizes(planned({"db": WEB | {"disks": ["6900M"]}}, nodes=nodes)) == [7041, 7041]
+
+
+def test_new_copy_of_a_volume_of_such_a_size_gets_the_same_size() -> None:
+    assert new_sizes(db_plan(7000, 7004)) == [7001]
 
 
 @pytest.fixture

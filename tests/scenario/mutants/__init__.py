@@ -235,6 +235,10 @@ MUTANTS = [
         "cluster.decide.safety_rules.by_death": becomes(lambda node, vm: node.dead and not vm.me.yields)}),
     Mutant("32-a-deaf-guest-is-never-stopped", "a stop waits for ever if the guest ignores the power button", {
         "cluster.commands.kc_vm_stop.shutdown_timeout": becomes(lambda call, vm: 1e9)}),
+    Mutant("32-a-stop-looks-only-once", "a second instance gets its whole stop_timeout if the peer's report was late", {
+        "cluster.commands.kc_vm_stop.LOOK_INTERVAL": lambda _: inf}),
+    Mutant("32-an-old-stopping-stays", "the marker of a stop that raced its QEMU's end outlives the next promotion", {
+        "cluster.commands.kc_promote.drop_old_stopping": becomes(lambda call, local, vm: None)}),
     Mutant("33-a-wake-up-is-lost", "the wake-up file is removed after the facts are read", {
         "cluster.commands.kc_failover.run_once": reads_first}),
     Mutant("34-home-before-the-resync-ended", "a guest goes where its copy is still being resynced", {
@@ -320,6 +324,8 @@ MUTANTS = [
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
         "cluster.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
+    Mutant("71-no-fencing-late-in-a-shutdown", "guests stay frozen if the peer dies while a shutdown stops them", {
+        "cluster.commands.kc_fence_peer.request_fencing": becomes(lambda call, local: False)}),
     Mutant("72-a-reset-before-the-raid-recovers", "a node resets itself while Linux drops a RAID's member", {
         "cluster.decide.hung_disk.raid_may_recover": NO}),
     Mutant("73-reads-hide-hung-writes", "a completed read counts for the open writes", {

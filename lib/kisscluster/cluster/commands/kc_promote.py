@@ -32,6 +32,12 @@ def refuse(call: Call, local: LocalNode, vm: Vm, found: Verdict) -> int:
     return Exit.NO_QUORUM if is_alone else Exit.AGAIN
 
 
+def drop_old_stopping(call: Call, local: LocalNode, vm: Vm) -> None:
+    """A stop that came after its QEMU's end has left this marker."""
+    if not local.run.has(Run.RUNNING / vm.name):
+        call.remove(local.run, Run.STOPPING / vm.name)
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     vm = named_vm(call, local)
@@ -51,8 +57,7 @@ def work(call: Call) -> int:
                     call.log(f"{vm.name}: {journal.PROMOTED}")
                 for mark in (Run.CLAIM, Run.PENDING):
                     call.remove(local.run, mark / vm.name)
-                if not local.run.has(Run.RUNNING / vm.name):  # a stop that came after its QEMU's end leaves it
-                    call.remove(local.run, Run.STOPPING / vm.name)
+                drop_old_stopping(call, local, vm)
                 call.explain(f"{vm.name}: {found.reason}")
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)
                 return Exit.OK

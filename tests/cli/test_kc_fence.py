@@ -158,6 +158,15 @@ def test_peer_that_sends_a_heartbeat_during_fencing_is_not_proven_off(node: Fake
     assert process.returncode == 1 and not (node.run / "local/proven").exists()
 
 
+def test_peer_with_unanswered_heartbeats_is_not_off(node: FakeNode) -> None:
+    node.links(DEAD)
+    assert node.call("kc-fence", "--confirm").returncode == 0
+    node.links(f"{DEAD.replace('trace=down', 'trace=up')} answered=no")
+    assert node.call("kc-fence", "--confirm").returncode == 107
+    shown = node.call("kc-status").stdout
+    assert "has returned while its fence command runs" in shown and "proven off" not in shown
+
+
 def test_fence_leaves_the_decision_to_quorum_once_its_command_has_failed_for_fence_timeout_seconds(
         node: FakeNode) -> None:
     configure(node, "exit 1", fence_timeout=4)

@@ -346,6 +346,15 @@ MUTANTS = [
             name == local.run.names(Run.RUNNING)[0] and ask(call, local, name))}),
     Mutant("80-yield-to-a-fenced-peer", "a node yields a disk to a peer that it is switching off", {
         "cluster.decide.sync_marks.next_yields": hears(lambda *facts: (*facts[:-1], False))}),
+    Mutant("80-a-fenced-peer-gets-answers", "a peer that returns during its fence command ends this node's win", {
+        "cluster.heartbeat.liveness.Liveness.keeps_win": NO}),
+    Mutant("80-a-stall-outlasts-the-fencing", "a fence command counts as ended, though it has stalled with its node", {
+        "cluster.heartbeat.liveness.Liveness.note_fencing": becomes(
+            lambda heart, now, until: setattr(heart, "fences", now < until))}),
+    Mutant("80-an-old-proof-counts", "a peer that was switched on again during its fence command is proven off", {
+        "cluster.heartbeat.liveness.Liveness.ignores": NO}),
+    Mutant("80-a-fenced-peers-ahead-is-ignored", "a peer that has continued alone is not heard during its fence command", {
+        "cluster.heartbeat.liveness.Liveness._has_new_ahead": NO}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {
         "cluster.act.flags.is_confirmed": answers(lambda *_: True)}),
     Mutant("82-a-move-to-a-dead-network", "a standby sends a guest to where its bridge has no cable", {

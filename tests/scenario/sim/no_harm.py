@@ -42,7 +42,6 @@ class NoHarm:
         self.world, self.truth = world, world.truth
         self.strict = False  # from the healthy pair on
         self.retries: dict[str, tuple[float, float]] = {}  # node: when its first and its last fence command began
-        self.fenced_after_boot: dict[str, float] = {}  # node: when it was fenced just after its boot
         self.boots: dict[str, float] = {}  # VM: when it last began from nothing
         self.typed: set[str] = set()  # VMs that a person has migrated
         self.ordered: set[str] = set()  # VMs that a person has stopped since their last boot
@@ -225,13 +224,6 @@ class NoHarm:
         silent = self.truth.silent[machine.name]
         if not (silent.lately or silent.seconds(took)):
             self._violated(f"{machine.name} is fenced, though it answers")
-        if self.truth.beats[machine.peer].seconds(took) < took - self.world.machines[machine.peer].config.deadtime:
-            return  # Exception "stays off": the peer has hung since the command began, and so doubts its copies
-        stands, window = self.truth.heart_stands[machine.name], took + stall(self.world)
-        is_first_heard = not (stands.holds or silent.holds) and (stands.seconds(window) or silent.seconds(window))
-        if is_first_heard and machine.now - machine.began < took + KNOWN:
-            self.fenced_after_boot[machine.name] = self.world.now
-            return  # Exception "stays off": its first heartbeats void the proof
         self._must_help(machine, "fenced")
         if machine.is_booting:
             self._must_beat_its_boot(machine, self.world.now - self.retries[machine.peer][0])
@@ -285,16 +277,12 @@ class NoHarm:
         able &= not (what == "fenced" and is_awake(machine) and any(map(_receives_resync, peer.sides())))
         moment = world.now
 
-        def was_fenced_after_boot() -> bool:
-            # Exception "stays off"
-            return what == "reset" and self.fenced_after_boot.get(machine.name, -inf) > moment
-
         def check() -> None:
             if any(world.judge.last[vm] > moment for vm in waiting):
                 return
             if world.now < moment + HELPS:
                 world.verdict_after(1.0, check)
-            elif self.truth.calm_for(HELPS + 3 * world.pace.fencing) and not was_fenced_after_boot():
+            elif self.truth.calm_for(HELPS + 3 * world.pace.fencing):
                 self._violated(f"{machine.name} was {what}, and no guest could continue for it")
         if able:
             check()

@@ -83,13 +83,13 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
 
 
 def switch_off(call: Call, local: LocalNode, timeout: float) -> Completed:
-    """Run the fence command once. A peer that wakes meanwhile gets no disk: it would take the newest data with it."""
+    """Run the fence command once. kc-heartbeat does not answer a peer that returns meanwhile."""
     def announce(seconds: float) -> None:
         if not call.dry:
             with suppress(OSError):  # a full /run must not prevent the failover
                 local.run.write(Run.FENCING, f"{clock.boottime() + seconds:.1f}")
 
-    until_silent = 2 * local.config.deadtime  # its last request still counts after it is off
+    until_silent = 2 * local.config.deadtime  # its last signs of life outlast it
     announce(timeout + until_silent)
     links = state_files.read_links(local)  # last: reading the guests' facts can take seconds on a busy node
     if links and links.trace:
@@ -118,13 +118,13 @@ def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:
 
 
 def record_proof(call: Call, local: LocalNode, before: str) -> None:
-    """Record the proof, unless the peer has sent a heartbeat meanwhile or the facts are stale."""
-    peer, end = local.config.peer.name, clock.monotonic() + local.config.deadtime
-    while (facts := state_files.node_facts(local)).stale and clock.monotonic() < end:
+    """Record the proof. A peer that has returned meanwhile must fall silent first: it may have been switched on again."""
+    peer, end = local.config.peer.name, clock.monotonic() + 2 * local.config.deadtime
+    while ((facts := state_files.node_facts(local)).stale or not facts.links.answered) and clock.monotonic() < end:
         clock.sleep(POLL_INTERVAL)
     if facts.stale:
         raise Failure(Exit.AGAIN, facts.stale)
-    if facts.alive or peer_start(local) != before:
+    if facts.alive or not facts.links.answered or peer_start(local) != before:
         raise Failure(Exit.NO, f"{peer} has sent a heartbeat meanwhile: nothing is proven")
     call.write(local.run, Run.PROVEN, before)
     call.wake("failover")
@@ -139,7 +139,7 @@ def work(call: Call) -> int:
         before, facts = peer_start(local), state_files.node_facts(local)
         if facts.stale:
             raise Failure(Exit.AGAIN, facts.stale)
-        if facts.alive:
+        if facts.alive or not facts.links.answered:
             raise Failure(Exit.UNSAFE, f"{peer} sends heartbeats: it is not off")
         if facts.missing:
             raise Failure(Exit.NO, f"{peer} is not installed yet: not fencing it")

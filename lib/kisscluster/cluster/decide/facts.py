@@ -16,7 +16,7 @@ UP_DOWN, YES_NO = ("down", "up"), ("no", "yes")
 # the facts in the file `links` that have two values
 FLAGS = dict.fromkeys(("storage", "production", "ping", "trace"), UP_DOWN)
 FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip": UP_DOWN, "production_ip": UP_DOWN}
-RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
+RARE = {"secret": ("other", "same"), "member": YES_NO, "answered": YES_NO}  # written only with the bad value
 FLAGS |= RARE
 # Why a node may have missed that its peer continued alone: no ping was answered, it stalled, kc-heartbeat started,
 # or the LAN had parted the nodes
@@ -56,6 +56,7 @@ class Links(NamedTuple):
     production_ip: bool = True
     secret: bool = True  # False: the peer is silent, and its machine uses another secret
     member: bool = True  # False: machines with the pair's secret take another machine for this node
+    answered: bool = True  # False: the peer's heartbeats have returned while its fence command runs
     gap: str = ""  # PING, STALL, START or PARTED, while the peer is silent and `unbroken` is false
     gap_seconds: float = 0.0  # the length of the gaps that have ended; 0 if unknown
 

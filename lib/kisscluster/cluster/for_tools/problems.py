@@ -70,6 +70,8 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
         return [_unfit(node.peer, PEER) if decision.kind == Share.ALL else _unfit(node.me, ME, effect)]
     if decision.fence and node.peer.leaving:  # a guest that waits for the proof has its own line
         return [problem("peer:away")]
+    if decision.alarm == "peer:silent" and not node.links.answered:
+        return [problem("peer:fenced")]
     there = PEER if decision.alarm in ("peer:silent", "unsupported:peer") else ""
     advice = "it stays off until you bring it back" if node.proven else "switch it on: it comes back by itself"
     return [problem(decision.alarm, there=there, reason=decision.reason, advice=advice)] if decision.alarm else []

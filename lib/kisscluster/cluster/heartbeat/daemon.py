@@ -106,6 +106,7 @@ class Daemon:
         migrating = leaving_lan or bool(self.exchange.migrations)
         poll = MIGRATION_POLL if migrating else 1
         events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + poll) - now))
+        self.liveness.note_fencing(clock.boottime(), self.exchange.fencing_ends())
         news = migrating and self.exchange.migrations_changed()
         for key, _ in events:
             news |= self._read(key.data)

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from contextlib import suppress
 
-from kisscluster.base import clock
 from kisscluster.base.state import RunState, VarState, is_vm_name
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import RunFile, RunFolder
@@ -140,7 +139,7 @@ class FactExchange:
 
     def _next(self, liveness: Liveness, local: dict[str, str]) -> dict[str, str]:
         """Compute the markers that should exist. The result is cached, because the facts rarely change."""
-        may_be_off = liveness.silent_since is not None or self._is_fencing()
+        may_be_off = liveness.silent_since is not None or liveness.fences
         is_steady = liveness.knows_all and not may_be_off
         if is_steady and self.decided[:2] == (local, liveness.reported):
             return self.decided[2]
@@ -159,11 +158,12 @@ class FactExchange:
         self.decided = (local, liveness.reported, out) if is_steady else ({}, {}, {})
         return out
 
-    def _is_fencing(self) -> bool:
+    def fencing_ends(self) -> float:
+        """The time until which kc-fence may switch the peer off."""
         try:
-            return clock.boottime() < float(self.run.read(Run.FENCING) or 0)
+            return float(self.run.read(Run.FENCING) or 0)
         except (OSError, ValueError):
-            return False
+            return 0.0
 
     def _gives_way(self, mine: str | None, peers: str | None) -> bool:
         """If both nodes claim a disk, the home node wins. If both or neither claim to be home, the first node wins."""

@@ -95,6 +95,8 @@ class Liveness:
         self.traced = False
         self.gives_way = False  # this is the node that must not win while the LAN parts the nodes
         self.parted = False  # both reach the ping address, but do not hear each other on the LAN
+        self.fences = False  # the fence command runs, or has just switched the peer off
+        self.ignored = NEVER  # when the last heartbeat arrived that we left unanswered for that reason
         self.started = now  # start of this run, or end of the last stall
         self.looped = now
         self.contest = Contest(now, self._terms())
@@ -123,7 +125,10 @@ class Liveness:
         if payload.boot != self.peer_boot and not self._is_peer(now, payload, sender):
             if network.startswith("storage"):
                 path.voice = now  # whichever machine it is, the other end of the storage link is powered on
-                self.contest.hear(now)
+                self._sense(now)
+            return False
+        if self.keeps_win and not self._has_new_ahead(payload):
+            self.ignored = now
             return False
         self._remember(path, payload)
         path.arrived = now
@@ -147,6 +152,25 @@ class Liveness:
         if echo >= path.mutual:  # the peer may have ignored an earlier datagram, and kept its win
             self._record_contact(now, path.echoed)
         return changed
+
+    def note_fencing(self, now: float, until: float) -> None:
+        """Call before reading what has arrived. A stall has also held the fence command up, so `until` may be wrong."""
+        has_stalled = now - self.looped > self.lapse or now - self.started < self.times.deadtime
+        self.fences = now < until or (self.fences and has_stalled)
+
+    @property
+    def keeps_win(self) -> bool:
+        """A fence command cannot be taken back. The peer gets no echo meanwhile, so it cannot end its doubt."""
+        return self.fences and self.contest.won
+
+    def _has_new_ahead(self, payload: Payload) -> bool:
+        """The peer may have continued alone all the same, because both nodes have won."""
+        return any(name.startswith(Var.AHEAD.prefix) and name not in self.reported for name in payload.facts)
+
+    def _sense(self, now: float) -> None:
+        """Record a sign of life that we do not echo."""
+        if not self.keeps_win:
+            self.contest.hear(now)
 
     @property
     def peer_version(self) -> str:
@@ -280,7 +304,7 @@ class Liveness:
     def _update_contest(self, now: float) -> None:
         only_drbd_passes = self.drbd_connected and not self.answers(now)
         if only_drbd_passes and now - self.contest.contact > DRBD_OUTLASTS + 2 * self.times.interval:
-            self.contest.hear(now)
+            self._sense(now)
         # An unsupported peer that reports no interval takes over without a contest, so it may always have won
         self.contest.doubts |= Run.INTERVAL not in self.reported
         self.contest.doubts |= self.parted and self.gives_way  # both could win, so only one may
@@ -356,7 +380,11 @@ class Liveness:
         One-way contact expires just before the links go down, so that readers see one change instead of two.
         """
         voice = any(self.voice(now, path, self.times.deadtime - self.times.interval / 2) for path in self.paths)
-        return self.alive(now) or voice or self.drbd_connected or self.answers(now)
+        return self.alive(now) or voice or self.ignores(now) or self.drbd_connected or self.answers(now)
+
+    def ignores(self, now: float) -> bool:
+        """Does the peer send heartbeats that get no answer, because it is being fenced?"""
+        return now - self.ignored < self.times.deadtime and not self.alive(now)
 
     def answers(self, now: float) -> bool:
         """Does the peer's kernel answer ARP?"""
@@ -395,6 +423,7 @@ class Liveness:
             silence=0.0 if self.silent_since is None else self.silent_since,
             secret=self.alive(now) or now - self.strange >= self.times.deadtime,
             member=self.member(now),
+            answered=not self.ignores(now),
             gap=gap,
             gap_seconds=gap_seconds,
             **{f"{network}_ip": self.both_ways(now, network) for network in NETWORKS},
@@ -406,7 +435,7 @@ class Liveness:
             card = self.cards[target]
             card.answered(sent)
             if not card.always and card in self.identity.answering(self.peer):
-                self.contest.hear(sent)
+                self._sense(sent)
             return
         self.gaps.answered(now, sent)
         if self.lan_since is not None and sent >= self.lan_since:  # or the peer has ignored this ping's heartbeat

@@ -147,7 +147,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
         on_battery=run.has(Run.POWER_DEADLINE),
         fence=bool(config.peer.fence),
         me_fence=bool(config.me.fence),
-        proven=is_proven(local),
+        proven=is_proven(local) and links.answered,
         unreachable=links.silence > 0 and run.read(Run.UNREACHABLE) == str(links.silence),
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
         live_failback=config.failback == "migrate",

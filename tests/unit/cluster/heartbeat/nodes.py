@@ -34,6 +34,7 @@ class NodeWithFiles:
         """Receive these facts from a peer that has acknowledged everything, then run one round."""
         self.now += 0.5
         self.seq += 1
+        self.liveness.note_fencing(self.now, self.exchange.fencing_ends())
         received = LASTING | {name.replace("_", "/"): value for name, value in facts.items()}
         self.liveness.receive(self.now, "storage", Payload(
             "demo", "node2", "storage", "b" * 32, self.seq, {"a" * 32: self.liveness.seq}, received))

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.base import clock
 from kisscluster.base.state import State
 from kisscluster.cluster.heartbeat.peer_nic import Card
 from tests.unit.cluster.heartbeat.nodes import NodeWithFiles
@@ -56,7 +55,7 @@ def test_marker_takeover_travels_as_the_value_of_ahead(node: NodeWithFiles) -> N
 def test_node_yields_nothing_until_its_fence_command_must_have_ended(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     for seconds, yields in ((60, False), (-1, True)):
-        node.run.write("fencing", f"{clock.boottime() + seconds}")
+        node.run.write("fencing", f"{node.now + seconds}")
         for _ in range(3):
             node.round(drbd_web1=APART, claim_web1="home")
         assert (node.run.has("yields/web1"), node.run.has("even/web1")) == (yields, not yields)

@@ -357,3 +357,27 @@ def test_loss_of_contact_is_judged_by_the_shorter_deadtime_of_the_two_nodes(sent
     pair.cut, pair.switch = {(name, network) for name in pair.nodes for network in NETWORKS}, False
     pair.step(4)
     assert pair.nodes["node1"].unbroken is unbroken
+
+
+def returns_during_fencing(pair: TwoNodes, **facts: str) -> Liveness:
+    """node2 stalls until node1 has won, and wakes with these facts while the fence command of node1 runs."""
+    pair.step(6, stalled="node2", tick=0.2)
+    winner = pair.nodes["node1"]
+    assert winner.contest.won
+    winner.note_fencing(pair.now, pair.now + 60)
+    pair.local["node2"] = {name.replace("_", "/"): value for name, value in facts.items()}
+    pair.step(2)
+    return winner
+
+
+def test_peer_that_returns_during_its_fence_command_keeps_doubting_until_that_has_ended(pair: TwoNodes) -> None:
+    winner = returns_during_fencing(pair)
+    links = winner.links(pair.now)
+    assert links.trace and not links.answered and winner.contest.won and not pair.nodes["node2"].unbroken
+    winner.note_fencing(pair.now, 0.0)
+    pair.step(2)
+    assert winner.links(pair.now).answered and winner.alive(pair.now) and pair.nodes["node2"].unbroken
+
+
+def test_peer_that_has_continued_alone_is_heard_during_its_fence_command(pair: TwoNodes) -> None:
+    assert "ahead/web1" in returns_during_fencing(pair, ahead_web1="").reported

@@ -367,6 +367,11 @@ MUTANTS = [
         "cluster.decide.sync_marks.is_replaced": answers(lambda right, drbd: right and drbd.disk == "Inconsistent")}),
     Mutant("90-a-full-node-keeps-the-disk", "a start waits for space in /run, though the home node is back", {
         "cluster.commands.kc_vm_start.keeps_trying": answers(lambda *_: True)}),
+    Mutant("90-a-full-home-keeps-the-disk", "a start at home waits for space in /run beside a healthy peer", {
+        "cluster.commands.kc_vm_start.keeps_trying": answers(
+            lambda right, local, vm: right or vm.node == local.config.me.name)}),
+    Mutant("90-a-guest-is-left-to-its-full-home", "a peer whose /run is full counts as able to start its guests", {
+        "cluster.observe.state_files._unable": hears(lambda local, whose, is_lost=False: (local, whose, False))}),
     Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {
         "cluster.migration.scheduling.is_stuck": NO}),
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {

@@ -155,9 +155,7 @@ class Deadlines:
             # A node cannot demote a disk that hangs. hangs.py demands its reset.
             # Exception "shutdown"
             crashed = peer.on and peer.units.leaving and peer.units.vm[vm].state == "auto-restart"
-            # Exception "no space"
-            waits_for_space = peer.run.full and peer.name == world.home(vm) and peer.units.vm[vm].state == "activating"
-            cannot_demote = side.peer.backing.hangs or crashed or waits_for_space
+            cannot_demote = side.peer.backing.hangs or crashed
             peer_keeps_disk = peer.on and cannot_demote and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD

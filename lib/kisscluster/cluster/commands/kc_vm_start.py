@@ -161,10 +161,10 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
 
 
 def keeps_trying(local: LocalNode, vm: Vm) -> bool:
-    """A node with a full /run knows nothing of its peer. But DRBD shows that the guest's home node is back."""
+    """A node with a full /run knows nothing of its peer. But DRBD shows that the peer has a good copy."""
     node, facts = facts_of(local, vm)
-    home_could_start_it = node.stale and facts.me.same and not facts.at_home
-    return not home_could_start_it and still_awaits_guest(local, vm)
+    peer_could_start_it = node.stale and facts.me.same
+    return not peer_could_start_it and still_awaits_guest(local, vm)
 
 
 def disk_refusal(disk: Drbd | None) -> str:

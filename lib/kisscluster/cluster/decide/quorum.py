@@ -108,7 +108,7 @@ def unfit(side: Side) -> str:
         return "has a disk that hangs"
     if not side.lan:
         return "has not reported yet whether it has a LAN"
-    return "cannot start any guest" if side.unable and side.lan in (STEADY, NEW) else "has no LAN"
+    return "cannot start any guest" if side.unable and side.lan != GONE else "has no LAN"
 
 
 def link_faults(facts: NodeFacts) -> list[tuple[str, str, str]]:

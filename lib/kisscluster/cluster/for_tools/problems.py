@@ -3,7 +3,7 @@
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
-from kisscluster.cluster.decide.facts import CONFIGURE, NEW, PARTED, START, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, GONE, PARTED, START, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import UNCHOSEN, describe_gap, may_promote
@@ -82,7 +82,7 @@ def _unfit(side: Side, name: str, effect: str = "") -> Problem:
         key = "unfit:leaving" if side.leaving else "unfit:standby"
     elif not side.lan:
         key = "unfit:unknown"
-    elif side.lan in (STEADY, NEW) and side.unable:
+    elif side.lan != GONE and side.unable:
         key = "unfit:unable"
     else:
         key = "unfit:no_lan"

@@ -137,7 +137,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
             standby=peer_standby.yes,
             leaving=run.has(Run.LEAVING.peer),
             config=run.read(Run.CONFIG.peer) or "",
-            unable=_unable(local, Whose.PEERS) or bool(peer_hung),
+            unable=_unable(local, Whose.PEERS, peer_lan == LOST) or bool(peer_hung),
             hung=peer_hung,
             failing=peer_fails.yes,
             # The peer must confirm that it has suspended its standby
@@ -170,9 +170,12 @@ def has_met(local: LocalNode, links: Links) -> bool:
     return now or local.run.has(Run.PEER_BOOT) or local.state.has(Var.MET)
 
 
-def _unable(local: LocalNode, whose: Whose) -> bool:
-    """The node has been unable to start any guest for at least `deadtime`."""
-    ages = [local.run.age(Run.WRONG.at(whose) / name) for name in UNABLE]
+def _unable(local: LocalNode, whose: Whose, is_lost: bool = False) -> bool:
+    """The node has been unable to start any guest for at least `deadtime`.
+
+    The topic `run` also warns of a /run that is only nearly full. One that is full makes the node report a lost LAN.
+    """
+    ages = [local.run.age(Run.WRONG.at(whose) / name) for name in ((*UNABLE, "run") if is_lost else UNABLE)]
     return any(age is not None and age >= local.config.deadtime for age in ages)
 
 

@@ -93,6 +93,12 @@ def test_each_printed_way_out_brings_each_guest_back(base, steps):
 
 
 @pytest.mark.hours
+def test_printed_steps_lead_to_the_lan_cable_of_a_node_whose_peer_is_dead():
+    steps = [(0, "unplug node2 production"), (1, "power off node1"), (8, "unplug node1 storage")]
+    assert searched(UNLIKE, steps) == ("", 3 * ["ended"])
+
+
+@pytest.mark.hours
 def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
     """Both faults are repaired, kc-resolve shows the copies, and one is kept."""
     assert searched(8, [(0, "hang disk node1 web2"), (4, "hang node2")]) == ("", ["ended"])
@@ -174,7 +180,7 @@ def test_commands_lead_from_a_tripped_breaker_to_the_guests_that_fit(pair, maint
         assert status == expected and "    kc-fence --confirm" in output
     status, output = pair.type("node2", "kc-fence --confirm")
     assert status == 0 and "    kc-resolve --keep node2" in output
-    assert "switch" not in pair.type("node2", "kc-status")[1]
+    assert "switch it on" not in pair.type("node2", "kc-status")[1]
     assert pair.type("node2", "kc-resolve --keep node2 --yes")[0] == 0
     pair.play(10)
     assert pair.runs_on("node2") == {"web2", "web3"}

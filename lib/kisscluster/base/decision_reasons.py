@@ -2,6 +2,7 @@
 
 STARTING = "the heartbeat is starting, or this node stood still a moment ago"
 UNCONFIRMED = "the peer seems dead: it is not proven off"
+MAY_BE_BACK = "the peer is dead, unless it was switched on again: this node has no LAN"
 UNFENCED = "this node takes over without fencing; if the peer still runs, that is a split brain"
 PEER_UNHEARD = "the peer is on, but its heartbeat is not heard"
 ALONE = "the peer is silent, and this node is alone: the ping address does not answer either"

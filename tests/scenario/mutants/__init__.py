@@ -355,6 +355,8 @@ MUTANTS = [
         "cluster.heartbeat.liveness.Liveness.ignores": NO}),
     Mutant("80-a-fenced-peers-ahead-is-ignored", "a peer that has continued alone is not heard during its fence command", {
         "cluster.heartbeat.liveness.Liveness._has_new_ahead": NO}),
+    Mutant("80-a-proof-hides-the-dead-lan", "a node without a LAN reports its peer as proven off for ever", {
+        "cluster.decide.facts.NodeFacts.may_be_back": NO}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {
         "cluster.act.flags.is_confirmed": answers(lambda *_: True)}),
     Mutant("82-a-move-to-a-dead-network", "a standby sends a guest to where its bridge has no cable", {

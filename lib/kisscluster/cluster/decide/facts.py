@@ -158,6 +158,11 @@ class NodeFacts(NamedTuple):
         return self.proven or (self.silent_machine and not needs_proof)
 
     @property
+    def may_be_back(self) -> bool:
+        """The peer was proven off, but this node has no LAN on which it would hear it again."""
+        return self.proven and self.links.lan == GONE
+
+    @property
     def unsupported(self) -> str:
         """The refusal beside a living peer that is too old, or "". A dead one holds nothing up."""
         is_too_old = self.peer_version and version_key(self.peer_version) < version_key(OLDEST_PEER)

@@ -73,6 +73,8 @@ def decide(facts: NodeFacts) -> Decision:
 
 
 def _peer_silent(facts: NodeFacts) -> Decision:
+    if facts.may_be_back:
+        return Decision(Share.ALL, reasons.MAY_BE_BACK, "peer:dead")
     if facts.dead:
         how = "it was proven off" if facts.proven else "no sign of life on any path, and the ping address answers"
         if facts.fence and not facts.proven:

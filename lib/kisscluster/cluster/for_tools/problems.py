@@ -74,6 +74,8 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
         return [problem("peer:fenced")]
     there = PEER if decision.alarm in ("peer:silent", "unsupported:peer") else ""
     advice = "it stays off until you bring it back" if node.proven else "switch it on: it comes back by itself"
+    if node.may_be_back:
+        advice = "check its cable and its switch port, and the device with the ping address"
     return [problem(decision.alarm, there=there, reason=decision.reason, advice=advice)] if decision.alarm else []
 
 
@@ -109,7 +111,9 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     loss = "all that it wrote since the copies were last in sync"
     # A confirmation means that the peer stays off. Without a proof, it may be cut off and run the guest.
     back = "bring the peer back" if node.proven else "reconnect the peer or switch it on"
-    caution = "" if node.proven else ", only if you have seen that it is off,"
+    if node.may_be_back:
+        back = "repair the LAN of this node and bring the peer back"
+    caution = "" if node.proven and not node.may_be_back else ", only if you have seen that it is off,"
     looks_good = vm.me.disk in GOOD_DISK and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):

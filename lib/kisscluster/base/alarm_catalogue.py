@@ -107,8 +107,8 @@ ALARMS = {
     "peer:away": Row(CRITICAL, "the peer is away: it announced a shutdown or reboot", "",
         "wait for its boot, or switch it on"),
     "peer:silent": Row(CRITICAL, reasons.PEER_UNHEARD, "kc-status"),
-    "peer:fenced": Row(CRITICAL, "the peer has returned while its fence command runs, and gets no answer until that ends",
-        "", "wait for the command, at most a minute; if the peer is then off, switch it on"),
+    "peer:fenced": Row(CRITICAL, "the peer has returned while its fence command runs, and gets no answer", "",
+        "wait for the end of that command, at most a minute; if the peer is then off, switch it on"),
     "peer:card": Row(CRITICAL, "the peer may be off: a network card with Intel AMT or a management board answers "
         "even then", *CONFIRM),
     "peer:alone": Row(CRITICAL, reasons.ALONE,

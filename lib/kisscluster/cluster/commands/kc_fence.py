@@ -118,7 +118,7 @@ def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:
 
 
 def record_proof(call: Call, local: LocalNode, before: str) -> None:
-    """Record the proof. A peer that has returned meanwhile must fall silent first: it may have been switched on again."""
+    """A peer that has returned meanwhile must fall silent first: it may have been switched on again."""
     peer, end = local.config.peer.name, clock.monotonic() + 2 * local.config.deadtime
     while ((facts := state_files.node_facts(local)).stale or not facts.links.answered) and clock.monotonic() < end:
         clock.sleep(POLL_INTERVAL)

@@ -99,6 +99,12 @@ def test_printed_steps_lead_to_the_lan_cable_of_a_node_whose_peer_is_dead():
 
 
 @pytest.mark.hours
+def test_printed_steps_discard_no_copy_of_a_confirmed_peer_that_returns_unheard():
+    steps = [(0, "unplug node1 storage"), (2.3, "power off node1"), (2, "drop node1 production in")]
+    assert searched(FENCED, steps) == ("", 2 * ["ended"])
+
+
+@pytest.mark.hours
 def test_guest_returns_after_a_failover_onto_a_disk_that_hangs():
     """Both faults are repaired, kc-resolve shows the copies, and one is kept."""
     assert searched(8, [(0, "hang disk node1 web2"), (4, "hang node2")]) == ("", ["ended"])

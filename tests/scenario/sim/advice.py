@@ -14,7 +14,8 @@ NETWORK = r"(plug|pass|restore address|join) .*{network}"
 LAN = NETWORK.format(network="production") + "|switch on"
 REVIVE = r"(power on|wake) {node}"
 REPAIRS = {
-    r"reconnect (node\d) or switch it on": f"{REVIVE}|{LAN}|{NETWORK.format(network='storage')}",
+    r"reconnect (node\d) or switch it on|bring (node\d) back with its links":
+        f"{REVIVE}|{LAN}|{NETWORK.format(network='storage')}",
     r"repair the LAN of node\d and bring (node\d) back": f"{REVIVE}|{LAN}",
     r"switch (node\d|it) on|bring (node\d|it) back": REVIVE,
     r"repair the storage link|the cable and the card at each end": NETWORK.format(network="storage"),

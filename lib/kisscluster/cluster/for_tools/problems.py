@@ -110,10 +110,9 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
     loss = "all that it wrote since the copies were last in sync"
     # A confirmation means that the peer stays off. Without a proof, it may be cut off and run the guest.
-    back = "bring the peer back" if node.proven else "reconnect the peer or switch it on"
+    back = "bring the peer back with its links" if node.proven else "reconnect the peer or switch it on"
     if node.may_be_back:
         back = "repair the LAN of this node and bring the peer back"
-    caution = "" if node.proven and not node.may_be_back else ", only if you have seen that it is off,"
     looks_good = vm.me.disk in GOOD_DISK and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
@@ -121,16 +120,14 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
             since = "since then" if node.links.gap == PARTED else "after that gap began"
             loss = f"only what it wrote alone {since}: nothing if it died at once"
         reason = describe_gap(node.links)
-        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back,
-                       caution=caution)
+        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back)
     if vm.me.disk == "Inconsistent":
         reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
     else:
         reason = "the copies were not known to be in sync when the peer fell silent"
     if may_run_cut_off(node, vm) and not frozen:
         return problem("down:cut_off", vm.name, reason=reason, loss=loss)
-    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, back=back,
-                   caution=caution)
+    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, back=back)
 
 
 def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:

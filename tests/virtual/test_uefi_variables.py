@@ -1,4 +1,4 @@
-"""A guest's UEFI variables pass through the page cache, and still reach the kernel's DRBD in time.
+"""A guest's UEFI variables pass through the page cache, and still reach the peer's disk within a second.
 
 OVMF is too slow in an emulator within an emulator. So the firmware only halts, and the test programs the variables.
 """
@@ -24,7 +24,7 @@ FIRST, SIZE = 4096, 600  # bytes: the place of the first variable, and the size 
 SLOWER, DEADTIME = 6, 9
 FEW = 10  # writes; Linux may write a page at any time
 MARK = 0x8000  # an address in the guest's memory, which a boot clears
-WRITEBACK = "vm.dirty_writeback_centisecs"
+PERIOD, AGE = (f"/proc/sys/vm/dirty_{name}_centisecs" for name in ("writeback", "expire"))
 
 
 def configure(nodes: VirtualPair) -> None:
@@ -128,8 +128,8 @@ def guest() -> Iterator[Guest]:
 @pytest.mark.hours
 def test_uefi_variables_survive_migration_restart_and_failover(guest: Guest) -> None:
     nodes = guest.nodes
-    usual = nodes.run(PEER, f"sysctl -n {WRITEBACK}").stdout
-    nodes.both(f"sysctl -q {WRITEBACK}=0")  # it could hide a missing flush
+    # Writeback could hide a missing flush. The mount keeps the nodes from switching it on again.
+    nodes.both(f"mount --bind -o ro {PERIOD} {PERIOD} && unshare -m sh -c 'umount {PERIOD} && echo 0 > {PERIOD}'")
     guest.ask(f"writeb {MARK} 1\n")
     assert guest.add_variable("first migration") < FEW
     guest.migrate()
@@ -139,11 +139,11 @@ def test_uefi_variables_survive_migration_restart_and_failover(guest: Guest) -> 
     assert flash.parse(guest.ask(f"read {MARK} 1\n")) == b"\1", "it has booted"
 
     guest.add_variable("restart on the peer")
+    nodes.run(PEER, f"umount {PERIOD} && echo 500 > {PERIOD} && echo 3000 > {AGE}")  # Linux's defaults
     guest.restart_on_peer()
 
-    nodes.run(PEER, f"sysctl {WRITEBACK}={usual}")
     guest.add_variable("failover")
-    took = pair.wait(lambda: guest.copy(HOME) == guest.variables, 60 * nodes.slower, "the writeback", 1, lambda: 1)
-    print(f"the peer had the variable after {took / nodes.slower:.0f} s on the nodes' clocks", flush=True)
+    took = pair.wait(lambda: guest.copy(HOME) == guest.variables, nodes.slower, "the writeback", 0.1, lambda: 1)
+    print(f"the peer had the variable after {took / nodes.slower:.1f} s on the nodes' clocks", flush=True)
     nodes.power_off(PEER)
     guest.check_on_peer()

@@ -36,7 +36,7 @@ from kisscluster.cluster.observe import (
 )
 from kisscluster.cluster.observe.migration_sizes import Sample
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, zstd
+from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, writeback, zstd
 from kisscluster.power import nut
 from kisscluster.recovery import kc_resolve
 from tests.scenario.sim.clock import Task
@@ -202,6 +202,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     kc_resolve: {"there": lambda call, local, *words: Completed(255, "", "there is no ssh")},
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
+    writeback: {"shorten": lambda runner: None},  # it would write to the real /proc
     multicast: {"ask": lambda interface, address: None},
     nut: {"configuration": lambda: here().upsmon_conf},
     kc_failover: {"fill_missing_cache": lambda call, place: None},  # it would write to the real /run

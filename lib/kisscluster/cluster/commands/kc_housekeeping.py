@@ -25,6 +25,7 @@ def run_jobs(call: Call) -> int:
     if not call.dry:
         jobs += [finish_reconnects, hooks.thaw_abandoned_guests, running_guests.check_guests, periodic.watch_starts]
         jobs += [periodic.maintain_node, periodic.stand_in_for_quorum, periodic.keep_ports_closed]
+        jobs += [running_guests.keep_writeback_short]
     for job in jobs:
         try:
             job(call, local)

@@ -34,7 +34,7 @@ from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
-from kisscluster.hypervisor import firmware, hardware, qemu
+from kisscluster.hypervisor import firmware, hardware, qemu, writeback
 
 RETRY_INTERVAL = 1.0  # seconds; long, because many guests may wait for resources
 
@@ -102,6 +102,8 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         wait_for_peer_secondary(call, vm.name)
     limits = confine.limit(call, vm, incoming is not None)
     qemu.prepare(call.runner, vm, call.run.root, devices)
+    if hardware.extra_volumes(vm):
+        writeback.shorten(call.runner)
     if devices:
         if not call.dry:  # first: a full /run causes a retry, which would start a second swtpm
             call.run.write(Run.DEFINITION / vm.name, vm.edition)

@@ -1,5 +1,6 @@
 """Check that running guests answer, are in their bridges, and would be accepted by the peer's QEMU."""
 
+import os
 import re
 
 from kisscluster.base import clock
@@ -12,7 +13,8 @@ from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
-from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
+from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues, writeback
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
 LAST_CHANCE = 2.0  # seconds for the answer before an alarm: on a busy node, QEMU or we may wait for a processor
@@ -43,6 +45,13 @@ def check_guests(call: Call, local: LocalNode) -> None:
         console_log.trim(local.run, name)
         if loose:
             repair_interfaces(call, local, name, loose, bridged)
+
+
+def keep_writeback_short(call: Call, local: LocalNode) -> None:
+    """`sysctl --system` or a tuning daemon may undo what kc-vm-start has set for a guest with UEFI or a TPM."""
+    devices = (device for name in local.run.names(Run.RUNNING) for device in kernel.volumes(name))
+    if any(int(os.path.basename(device)) in EXTRA_VOLUMES for device in devices):
+        writeback.shorten(call.runner)
 
 
 def unwatched_for(local: LocalNode, name: str) -> float:

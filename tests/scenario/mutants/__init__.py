@@ -395,6 +395,8 @@ MUTANTS = [
     Mutant("98-a-visible-mark-counts-as-synced", "a handler relies on the `ahead` of one that was killed", {
         "cluster.act.markers.set_ahead": becomes(
             lambda call, local, name: call.write(local.state, Var.AHEAD / name, ""))}),
+    Mutant("99-uefi-variables-stay-in-the-cache", "a power loss takes the last 35 seconds of UEFI variables", {
+        "hypervisor.writeback.shorten": becomes(lambda runner: None)}),
     Mutant("05-a-start-on-an-incomplete-copy", "a guest starts on any connected copy", {
         "cluster.decide.promote.verdict": hears(lambda node, vm: (node, as_if_good(vm))),
         "cluster.decide.plan.awaits_guest": hears(lambda decision, node, vm: (decision, node, as_if_good(vm))),

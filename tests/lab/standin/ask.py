@@ -31,7 +31,7 @@ def ask_real(*question: str) -> None:
         sys.exit(refused)
 
 
-names = [word for word in words if not word.startswith("-")][1:]
+names = [word for word in words if not word.startswith(("-", ":"))][1:]
 if names:
     ask_real("sh-dev", *names)
 # what the real one does not take it refuses here, too

@@ -14,12 +14,13 @@ if TYPE_CHECKING:
     from tests.lab.standin.daemon import Daemon
 
 Answer = tuple[int, str, str]
+OPTION = ("-", ":")  # the second begins the fields of set-gi
 
 
 async def run(daemon: Daemon, arguments: Sequence[str]) -> Answer:
     """One call of drbdadm: exit code, stdout, stderr. The real one has found the resources that are named (ask.py)."""
-    options = [argument for argument in arguments if argument.startswith("-")]
-    words = [argument for argument in arguments if not argument.startswith("-")]
+    options = [argument for argument in arguments if argument.startswith(OPTION)]
+    words = [argument for argument in arguments if not argument.startswith(OPTION)]
     if not words or words[0] not in COMMANDS:
         return 1, "", f"drbdadm: Unknown command '{' '.join(words[:1])}'\n"
     if len(words) == 1 and words[0] != "status":
@@ -253,6 +254,19 @@ async def _invalidate(daemon: Daemon, name: str, options: Sequence[str]) -> None
     device.settle(device.state.spoil(Disk.INCONSISTENT))
 
 
+async def _edit_meta(daemon: Daemon, name: str, options: Sequence[str]) -> None:
+    """set-gi, or without its fields apply-al."""
+    device, disk = daemon.devices.get(name), _disk(name, options)
+    if device and device.state.disk is not Disk.DISKLESS:
+        raise Refused(20, "Device is configured!")
+    meta = load_meta(disk)  # attach() reads it again
+    if fields := next((option for option in options if option.startswith(":")), ""):
+        meta.set_flags(fields)
+    else:
+        meta.apply_activity_log()
+    save_meta(disk, meta)
+
+
 Command = Callable[["Daemon", str, Sequence[str]], Awaitable[str | None]]
 COMMANDS: dict[str, Command] = {
     "adjust": _adjust, "up": _bring_up, "down": _down, "primary": _primary, "secondary": _secondary,
@@ -261,5 +275,5 @@ COMMANDS: dict[str, Command] = {
     "new-current-uuid": _new_current_uuid, "resize": _resize, "get-gi": _get_gi, "show-gi": _get_gi,
     "dump-md": _dump_md, "detach": _detach, "attach": _attach, "status": _status,
     "wait-connect": _wait_connect, "invalidate": _invalidate, "verify": _verify,
-    "new-resource": _prepare_attach, "new-minor": _prepare_attach,
+    "new-resource": _prepare_attach, "new-minor": _prepare_attach, "apply-al": _edit_meta, "set-gi": _edit_meta,
 }

@@ -435,9 +435,7 @@ class Resource:
         meta = self.meta
         if self.disk is not Disk.DISKLESS:
             raise Refused(10, "Failure: (124) Device is attached to a disk (use detach first)")
-        if meta.primary and meta.active:  # drbdmeta apply-al
-            meta.dirty.add(0)
-        meta.active = False
+        meta.apply_activity_log()
         is_in_use = Role.PRIMARY in (self.role, self.peer_role)
         if is_in_use and self.peer_disk is not Disk.UPTODATE and self.exposed not in (0, meta.current):
             raise Refused(10, "Failure: (150) Can only attach to the data we lost last (see kernel log).")

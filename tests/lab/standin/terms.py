@@ -117,6 +117,18 @@ class Meta:
             self.history = (self.bitmap, self.history[0])
         self.bitmap = identifier
 
+    def apply_activity_log(self) -> None:
+        """As `drbdadm apply-al`, and so each attach."""
+        if self.primary and self.active:
+            self.dirty.add(0)
+        self.active = False
+
+    def set_flags(self, fields: str) -> None:
+        """As `drbdadm set-gi`, without identifiers. An empty field keeps its value."""
+        for flag, value in zip(("consistent", "up_to_date", "primary"), fields.split(":")[4:], strict=False):
+            if value:
+                setattr(self, flag, value == "1")
+
     def identifiers(self) -> str:
         """As `drbdadm get-gi` prints them."""
         flags = (self.consistent, self.up_to_date, self.primary, self.connected, False, self.peer_outdated,

@@ -34,10 +34,14 @@ def _carry_out(side: Side, life: Life, words: tuple[str, ...]) -> str | None:
             return side.allow_two_primaries(option.endswith("=yes"))
         case ("attach",):
             return side.adjust(life, connects=False)
+        case ("get-gi" | "apply-al" | "set-gi", *_) if side.broken or side.missing:
+            raise Refused(20, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")
         case ("get-gi",):
-            if side.broken or side.missing:
-                raise Refused(20, "pread(5,...) in v08_md_disk_to_cpu failed: Input/output error")
             return side.meta.identifiers()
+        case ("apply-al",):
+            return side.meta.apply_activity_log()
+        case ("set-gi", fields):
+            return side.meta.set_flags(fields)
         case ("invalidate",):
             side.meta.connected = False
             return side.meta.dirty.add(0)  # every resync takes the same time here

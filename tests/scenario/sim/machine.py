@@ -38,7 +38,7 @@ LINK_UP = (2.0, 8.0)  # seconds from then until a card has a link
 POLL = 0.25  # seconds between two looks of a process that waits for a disk
 QEMU_MEMORY = 64  # MiB
 UNREADY = {"times out": finding("unready:late", error="no answer in 30 s"), "fails": finding("unready:bridge", "br1")}
-OPEN_DISK = ("adjust", "attach", "get-gi", "invalidate")  # only these use a detached disk
+OPEN_DISK = ("adjust", "attach", "get-gi", "invalidate", "apply-al", "set-gi")  # these use a detached disk
 WAIT_WITH_LOCK = ("adjust", "attach", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
 
 
@@ -312,6 +312,8 @@ class Machine:
             return Completed(0, "/dev/null/missing" if side.missing else "/dev/null", "")
         if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "dump", "role", "new-resource", "new-minor"):
             return Completed(0, "", "")  # its files are good, and have one volume
+        if argv[-2:-1] == ("set-gi",):
+            argv = ("drbdadm", "set-gi", argv[-3], argv[-1])
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))
         if argv[-1] == "kc-notify.service":  # it shares the time of the call before it

@@ -90,6 +90,12 @@ def mark_inconsistent(runner: Runner, volume: str) -> Completed:
     return _do(runner, "--", "--force", "::::0:0", "set-gi", volume)
 
 
+def forget_primary(runner: Runner, volume: str) -> Completed:
+    """Clear the flag `primary` of a detached volume. Without it, the attach would drop the activity log unread."""
+    applied = _do(runner, "apply-al", volume)
+    return applied if applied.status else _do(runner, "--", "--force", "::::::0", "set-gi", volume)
+
+
 def connect(runner: Runner, name: str, discard: bool = False) -> Completed:
     """`discard` replaces our copy with the peer's. DRBD honours it only in a split brain."""
     options = ["--discard-my-data"] if discard else []

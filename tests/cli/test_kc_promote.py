@@ -4,7 +4,7 @@ import pytest
 
 from kisscluster.base import clock
 from tests.cli.drbd_states import DISCONNECTED, PRIMARY, SECONDARY
-from tests.cli.node import DEAD, ISOLATED, FakeNode
+from tests.cli.node import DEAD, ISOLATED, FakeNode, put
 
 
 def test_promote_makes_a_connected_disk_primary_without_marking_it_as_newer(node: FakeNode) -> None:
@@ -19,6 +19,13 @@ def test_promote_does_nothing_if_the_disk_is_already_primary(node: FakeNode) -> 
     node.drbd("web1", PRIMARY)
     done = node.call("kc-promote", "web1")
     assert (done.returncode, node.called()) == (0, [])
+
+
+@pytest.mark.parametrize("receives", [False, True])
+def test_only_a_promotion_for_a_migration_keeps_the_marker_arriving(node: FakeNode, receives: bool) -> None:
+    put(marker := node.lib / "arriving/web1", "")
+    node.facts({"local/incoming/web1": "16010" if receives else None})
+    assert node.call("kc-promote", "web1").returncode == 0 and marker.exists() == receives
 
 
 def test_promote_refuses_while_the_peer_is_primary(node: FakeNode) -> None:

@@ -107,6 +107,7 @@ class Run:
     # Migrations. DRBD may allow two primaries while one of the first two exists.
     OUTGOING = RunFolder("local/outgoing").by("flags send")  # the sender's stage: "go", then "gone" or "over"
     INCOMING = RunFolder("local/incoming").by("receive negotiation")  # the receiver's port, or its refusal
+    UNFLUSHED = RunFolder("local/unflushed").by("arrival")  # the receiver has Var.ARRIVING: the sender stays primary
     MIGRATION = RunFolder("migration").by("flags send steering")
     PROGRESS = RunFolder("local/progress").by("steering")  # for kc-status on either node
     BUSY = RunFolder("busy").by("steering")  # the guest writes so fast that it may get a long pause
@@ -252,6 +253,7 @@ class Var:
     # The copies of a guest's disk
     AHEAD = VarFolder("ahead").by("markers", durable=True)
     TAKEOVER = VarFolder("takeover").by("markers", durable=True)
+    ARRIVING = VarFolder("arriving").by("arrival kc_promote", durable=True)  # primary only to receive a migration
     SPLIT_BRAIN = VarFolder("split-brain").by("DRBD kc_failover", durable=True)
     SAME = VarFolder("same").by("periodic")  # touched each minute while the copies are in sync: the age of a stale copy
 

@@ -1,9 +1,12 @@
-"""A resync begins anew if its target has lost power. The lines of get-gi have the form that drbdmeta prints."""
+"""A resync begins anew if its target has lost power, and a migration's receiver gives way to its sender.
+
+The lines of get-gi have the form that drbdmeta prints.
+"""
 
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED
-from tests.cli.node import FakeNode
+from tests.cli.node import FakeNode, put
 
 IDS = "0001000000000004:0000000000000000:7A1B6C2D3E4F5060:7A1A6C2D3E4F5060"
 CUT, INTERRUPTED, COMPLETE = f"{IDS}:0:0:0:1:0:0:0", f"{IDS}:0:0:0:0:0:0:0", f"{IDS}:1:1:1:1:0:0:0"
@@ -69,3 +72,40 @@ def test_disk_stays_detached_if_its_resync_cannot_begin_anew(node: FakeNode, ver
     has_volumes(node, f"echo {COMPLETE}", f"echo {CUT}")
     node.answer("drbdadm", verb, f"exit {status}")
     assert ADJUST not in changes(node, 69)
+
+
+def gives_way(volume: int) -> list[str]:
+    return [f"drbdadm apply-al web1/{volume}", f"drbdadm -- --force ::::::0 set-gi web1/{volume}"]
+
+
+def edits(node: FakeNode, status: int = 0) -> list[str]:
+    assert node.call("kc-adjust", "web1").returncode == status
+    return [line for line in node.called() if line.split()[1] in ("apply-al", "--", "adjust")]
+
+
+def test_receiver_of_a_migration_is_attached_as_a_former_secondary_and_only_once(node: FakeNode) -> None:
+    has_volumes(node, f"echo {COMPLETE}", f"echo {COMPLETE}")
+    put(node.lib / "arriving/web1", "")
+    assert edits(node) == [*gives_way(0), *gives_way(7), ADJUST]
+    assert edits(node) == [ADJUST]
+
+
+def test_receiver_with_an_attached_disk_keeps_its_marker(node: FakeNode) -> None:
+    has_volumes(node, f"echo {COMPLETE}", f"echo {COMPLETE}", BOTH_SECONDARY)
+    put(marker := node.lib / "arriving/web1", "")
+    assert edits(node) == [ADJUST] and marker.exists()
+
+
+@pytest.mark.parametrize(("verb", "status"), [("apply-al", 20), ("--", 124)])
+def test_receiver_stays_detached_until_it_has_given_way(node: FakeNode, verb: str, status: int) -> None:
+    has_volumes(node, f"echo {COMPLETE}", f"echo {COMPLETE}")
+    put(marker := node.lib / "arriving/web1", "")
+    node.answer("drbdadm", verb, f"exit {status}")
+    assert ADJUST not in edits(node, 69) and marker.exists()
+
+
+def test_failed_volume_of_a_receiver_keeps_its_flag_and_holds_nothing_up(node: FakeNode) -> None:
+    has_volumes(node, "exit 20", f"echo {COMPLETE}")
+    put(node.lib / "arriving/web1", "")
+    node.answer("drbdadm", "apply-al", '[ "$2" = web1/7 ] || exit 20')
+    assert edits(node) == [gives_way(0)[0], *gives_way(7), ADJUST]

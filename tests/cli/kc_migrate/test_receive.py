@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from tests.cli.drbd_states import BOTH_PRIMARY, FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.migration import RESET_UNITS, RUNS_HERE, allow_demotion, receiver, report
-from tests.cli.node import DEAD, HEALTHY, FakeNode, until
+from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until
 from tests.unit.hypervisor.fake_agent import reply, serving, with_sync
 
 
@@ -99,8 +100,76 @@ def test_migration_receiver_resets_the_guests_systemd_units_before_it_starts_qem
     node.answer("systemctl", "start", f"cat {node.run}/local/incoming/web1 >> {node.log}; exit 1")
     with node.beating():
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-    assert node.called()[:5] == [*RESET_UNITS, "drbdadm net-options --allow-two-primaries=yes web1",
+    assert node.called()[:6] == [*RESET_UNITS, "drbdadm sh-ll-dev web1",
+                                 "drbdadm net-options --allow-two-primaries=yes web1",
                                  "systemctl start kc-vm@web1.service", "16010"]
+
+
+def marks(node: FakeNode) -> list[Path]:
+    return [node.lib / "arriving/web1", node.run / "local/unflushed/web1"]
+
+
+def test_receiver_has_its_marker_before_its_promotion_and_removes_it_after_a_failure(node: FakeNode) -> None:
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    node.answer("systemctl", "start", f"ls -U {' '.join(map(str, marks(node)))} > {node.base}/seen; exit 1")
+    with node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert (node.base / "seen").read_text().split() == list(map(str, marks(node)))
+    assert not any(mark.exists() for mark in marks(node))
+
+
+def test_receiver_that_cannot_write_its_marker_is_not_promoted(node: FakeNode) -> None:
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    put(node.lib / "arriving", "no folder")
+    with node.beating():
+        done = node.call("kc-migrate", "--direct", "web1")
+    assert done.returncode == 0 and "cannot write a state file" in done.stderr
+    assert "systemctl start kc-vm@web1.service" not in node.called()
+
+
+def has_arrived(node: FakeNode, status: int = 0) -> Path:
+    """Return a file in which `sync` records its arguments, and the marks that still exist."""
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010 ready"})
+    node.answer("drbdadm", "sh-ll-dev", "echo /dev/vg0/a; echo /dev/vg0/b")
+    for mark in marks(node):
+        put(mark, "")
+    stub, seen = node.base / "bin/sync", node.base / "seen"
+    stub.write_text(f"#!/bin/sh\necho $* $(ls -Ud {' '.join(map(str, marks(node)))}) >> {seen}; exit {status}")
+    stub.chmod(0o755)
+    return seen
+
+
+def paused(command: str, _: FakeQemu) -> Any:
+    return {"status": "paused"} if command == "query-status" else {}
+
+
+@pytest.mark.parametrize("status", [0, 1], ids=["flushed", "its disk fails"])
+def test_receiver_flushes_after_gone_and_then_lets_the_sender_demote_its_disk(node: FakeNode, status: int) -> None:
+    seen = has_arrived(node, status)
+    with fake_qemu(node, paused) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: fake.was_asked("query-status", 4))
+        assert not seen.exists()  # the sender may still take the guest back
+        node.facts({"peer/local/outgoing/web1": "gone"})
+        until(lambda: not marks(node)[1].exists())
+        assert seen.read_text().split() == ["/dev/vg0/a", "/dev/vg0/b", *map(str, marks(node))]
+        assert not marks(node)[0].exists() and not fake.was_asked("cont")
+        node.drbd("web1", PRIMARY)
+        assert process.wait(30) == 0 and fake.was_asked("cont")
+
+
+def test_guest_does_not_resume_on_a_copy_whose_marker_cannot_be_removed(node: FakeNode) -> None:
+    has_arrived(node)
+    marks(node)[0].unlink()
+    marks(node)[0].mkdir()
+    node.drbd("web1", PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "gone"})
+    allow_demotion(node)
+    with fake_qemu(node, paused) as fake, node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0 and not fake.was_asked("cont")
+    assert "drbdadm secondary web1" in node.called() and not marks(node)[1].exists()
 
 
 def test_receiver_starts_no_qemu_for_a_migration_that_is_over(node: FakeNode) -> None:
@@ -159,8 +228,6 @@ def test_incoming_migration_survives_a_restart_of_the_heartbeat(node: FakeNode) 
     node.drbd("web1", PRIMARY)
     node.facts({"peer/local/outgoing/web1": None, "local/incoming/web1": "16010 ready"})
     node.links(f"{DEAD} starting=yes")
-    def paused(asked: str, _: FakeQemu) -> Any:
-        return {"status": "paused"} if asked == "query-status" else {}
     with fake_qemu(node, paused) as fake, node.started("kc-migrate", "--direct", "web1") as process:
         until(lambda: len(fake.asked) > 6)
         assert process.poll() is None and not fake.was_asked("cont")

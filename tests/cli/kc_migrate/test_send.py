@@ -54,6 +54,22 @@ def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: 
     assert not (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
 
 
+@pytest.mark.parametrize("end", ["flushed", "link down"])
+def test_sender_stays_primary_until_the_receiver_has_flushed(node: FakeNode, end: str) -> None:
+    begin_migration(node)
+    node.facts({"peer/local/unflushed/web1": ""})
+    with fake_qemu(node, sender("completed")) as fake, node.started("kc-migrate", "--direct", "web1"):
+        until(lambda: (node.run / "local/outgoing/web1").read_text() == "gone\n")
+        asked = len(fake.asked)
+        until(lambda: len(fake.asked) > asked + 8 or fake.was_asked("quit"))
+        assert not fake.was_asked("quit") and not node.called()
+        if end == "flushed":
+            node.facts({"peer/local/unflushed/web1": None})
+        else:
+            node.drbd("web1", FROZEN)
+        until(lambda: "drbdadm secondary web1" in node.called())
+
+
 @contextmanager
 def reader(node: FakeNode):
     with open(f"{node.environment()['KC_BY_RES']}/web1/0", "a+b") as disk:

@@ -3,7 +3,7 @@
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
-from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act import arrival, drbd
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, was_cut_in_resync
 from kisscluster.cluster.observe import kernel
 
@@ -14,6 +14,8 @@ def begin_anew(call: Call, name: str) -> Completed:
     """Call this before the disks are attached, which erases the evidence. Attach them only after a status of 0."""
     if (state := kernel.read().get(name)) and state.disk not in FAILED_DISK:
         return DONE
+    if failed := arrival.give_way(call, name):
+        return failed
     found = drbd.generation(call.runner, name)
     if found.status == Exit.TIMEOUT:
         return found

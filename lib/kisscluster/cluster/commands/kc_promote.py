@@ -4,7 +4,7 @@ from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, promote_once, take_back_half_promotion
 from kisscluster.cluster.act.markers import request_promotion
@@ -44,6 +44,8 @@ def work(call: Call) -> int:
     end = clock.monotonic() + call.timeout
     call.runner.timeout = max(call.timeout, PROMOTE_TIMEOUT)
     with call.locked(Lock.GUEST.of(vm.name)):
+        if not local.run.has(Run.INCOMING / vm.name):  # left by a power loss, if somebody else has attached the disk
+            call.remove(local.state, Var.ARRIVING / vm.name)
         while True:
             found = verdict(*facts_of(local, vm))
             if found.kind not in (Promotion.DONE, Promotion.GO, Promotion.GO_ALONE):

@@ -192,6 +192,7 @@ class Copy(NamedTuple):
     off: bool = False  # the guest powered itself off there
     outgoing: str = ""  # when sending the guest: go, gone or over (cluster/decide/migration/protocol.py)
     incoming: str = ""  # when receiving it: the port of its QEMU, followed by "ready" once that listens
+    unflushed: bool = False  # it receives the guest, and its disk may not have stored the sender's last writes
     tried: str = ""  # the decision under which its last migration from there failed
     missed: str = ""  # why it failed
     moved_away: bool = False  # the administrator migrated it away from there, so there is no failback

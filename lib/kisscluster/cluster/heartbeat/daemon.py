@@ -19,6 +19,7 @@ from kisscluster.base.state_names import Flags, Run, Wakeup
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import LOST
+from kisscluster.cluster.decide.migration.protocol import LEFT
 from kisscluster.cluster.decide.quorum import ALL_WELL
 from kisscluster.cluster.decide.sync_marks import ahead_lags
 from kisscluster.cluster.heartbeat.disk_watch import DiskWatch, promise
@@ -37,6 +38,7 @@ MAX_REPLIES = 50
 LOG_INTERVAL = 10.0  # seconds
 TOGETHER = 0.01  # seconds within which links that fall silent make one change
 MIGRATION_POLL = 0.1  # seconds; each step of a migration would otherwise wait for the next heartbeat
+FLUSH_POLL = 0.01  # seconds; a guest is paused until its sender hears of the flush here
 UPTIME_WINDOW = 1.0  # seconds for which our uptime is sent to a peer that hears us again
 MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is not sent
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
@@ -104,7 +106,9 @@ class Daemon:
         notify("WATCHDOG=1")
         leaving_lan = Run.SWITCH in self.liveness.reported and self.liveness.alive(now)
         migrating = leaving_lan or bool(self.exchange.migrations)
-        poll = MIGRATION_POLL if migrating else 1
+        arriving = [about(name) for name in self.exchange.migrations if name.startswith(Run.UNFLUSHED.prefix)]
+        is_awaited = any(self.liveness.reported.get(Run.OUTGOING / vm) == LEFT for vm in arriving)
+        poll = FLUSH_POLL if is_awaited else MIGRATION_POLL if migrating else 1
         events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + poll) - now))
         self.liveness.note_fencing(clock.boottime(), self.exchange.fencing_ends())
         news = migrating and self.exchange.migrations_changed()

@@ -23,7 +23,7 @@ FOLDERS = (
     Run.DEFINITION, Run.SHOWN, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
     Run.LOCAL.folder(Flags.GENERATION), Run.FREEZING, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE, Run.OLD_KEYS,
     Run.USB, Run.PROGRESS, Run.OFFER, Run.STAYS_PAUSED, Run.WIRED, Run.OFFLINE, Run.AUTH, Run.MISSING_DISK,
-    Run.CRASHED, Run.UNMET,
+    Run.CRASHED, Run.UNMET, Run.UNFLUSHED,
 )
 SUBFOLDERS = frozenset[str](FOLDERS)
 MARKS = (Run.EVEN.prefix, Run.YIELDS.prefix)
@@ -82,7 +82,7 @@ class FactExchange:
         folders = {folder: self._folder(folder) if folder in present else {} for folder in FOLDERS}
         for found in folders.values():
             facts |= found
-        self.migrations = folders[Run.OUTGOING] | folders[Run.INCOMING]
+        self.migrations = folders[Run.OUTGOING] | folders[Run.INCOMING] | folders[Run.UNFLUSHED]
         # without the size, which keeps changing
         facts |= {Run.SENT_SNAPSHOT / vm: "" for vm in self.run.names(Run.SNAPSHOT)}
         if decision := self.run.read(Run.DECISION):
@@ -98,7 +98,7 @@ class FactExchange:
         return self.facts
 
     def migrations_changed(self) -> bool:
-        return self.migrations != self._folder(Run.OUTGOING) | self._folder(Run.INCOMING)
+        return self.migrations != self._folder(Run.OUTGOING) | self._folder(Run.INCOMING) | self._folder(Run.UNFLUSHED)
 
     def _folder(self, folder: RunFolder) -> Facts:
         out: Facts = {}

@@ -26,6 +26,7 @@ from kisscluster.hypervisor.qmp import Qmp
 
 QMP_TIMEOUT = 5.0  # seconds for QEMU to answer
 STOP_TIMEOUT = 10.0  # seconds; a unit does not stop while the node shuts down
+PAUSED_POLL = POLL_INTERVAL / 5  # seconds, while the guest runs on neither node
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
 
 
@@ -66,9 +67,9 @@ class Migration:
         self.node, self.facts = facts_of(local, vm)
         on_signal(lambda: setattr(self, "interrupted", True))
 
-    def refresh(self) -> None:
+    def refresh(self, seconds: float = POLL_INTERVAL) -> None:
         """Wait a moment, then read the facts again."""
-        clock.sleep(POLL_INTERVAL)
+        clock.sleep(seconds)
         self.node, self.facts = facts_of(self.local, self.vm)
 
     def held(self) -> Reason | None:

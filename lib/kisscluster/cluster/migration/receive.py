@@ -2,19 +2,20 @@
 
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import confine, drbd
+from kisscluster.cluster.act import arrival, confine, drbd
 from kisscluster.cluster.decide.migration.protocol import DECLINED, NO, SENDING, abort_reason, port_of
 from kisscluster.cluster.decide.migration.reasons import Cause, Reason
 from kisscluster.cluster.decide.migration.receiver import INCOMING, PAUSED, Facts, Phase, State, Step, next_step
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.migration import negotiation
-from kisscluster.cluster.migration.context import Migration, run_phases
+from kisscluster.cluster.migration.context import PAUSED_POLL, Migration, run_phases
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import multicast, qemu
@@ -22,6 +23,7 @@ from kisscluster.hypervisor.agent import TIMEOUT as AGENT
 from kisscluster.hypervisor.agent import ClocksDiffer, set_clock
 
 SWITCHOVER = 30.0  # seconds that a guest may have paused before all its memory is here; QEMU aims at 3 or less
+HANDOVER = 2.0  # seconds; one that takes longer waits for a fault's end, and is not worth a quick poll
 
 
 class Receiver(Migration):
@@ -33,6 +35,8 @@ class Receiver(Migration):
         self.begun = clock.wall()  # for the journal
         self.last_receiving = clock.monotonic()
         self.error: Reason | None = None
+        self.status = ""  # QEMU's last answer
+        self.disks: list[str] = []  # below DRBD
 
     def run(self) -> int:
         if not self.facts.me.incoming:
@@ -51,10 +55,12 @@ class Receiver(Migration):
     def observe(self, state: State) -> Facts:
         error, self.error = self.error, None
         if not error and state.step not in (Step.PREPARE, Step.DISCARD):  # the next step follows those at once
-            self.refresh()
-        if (status := self.state()) == INCOMING:
+            has_just_arrived = self.status == PAUSED and clock.monotonic() - self.last_receiving < HANDOVER
+            self.refresh(PAUSED_POLL if has_just_arrived else POLL_INTERVAL)
+        self.status = self.state()
+        if self.status == INCOMING:
             self.last_receiving = clock.monotonic()
-        return Facts(self.node, self.facts, status, self.ended(), self.interrupted, error)
+        return Facts(self.node, self.facts, self.status, self.ended(), self.interrupted, error)
 
     def act(self, state: State) -> None:
         match state.step:
@@ -69,14 +75,22 @@ class Receiver(Migration):
             case Step.DISCARD:
                 self.call.log(f"{DECLINED} {self.name}: {state.reason}")
                 self.discard()
+            case Step.FLUSH:
+                self.error = self.flush()
             case Step.RESUME:
                 self.resume()
             case Step.CLOSE:
+                arrival.cancel(self.call, self.name)
                 self.close(Run.INCOMING)
 
     def prepare(self) -> Reason | None:
         self.note(Run.INCOMING, str(self.port))
         self.reset_units()
+        self.disks = drbd.backing_disks(self.call.runner, self.name)  # now, to keep the guest's pause short
+        try:
+            arrival.begin(self.call, self.name)
+        except OSError as error:
+            return _unwritable(error)
         if drbd.two_primaries(self.call.runner, self.name, True):
             return None
         return Reason(Cause.OTHER, "two primaries could not be allowed")
@@ -99,6 +113,13 @@ class Receiver(Migration):
         state = kernel.read().get(self.name)
         if state is not None and state.primary:
             raise Failure(Exit.AGAIN, f"{self.name}: its disk is still held open")
+
+    def flush(self) -> Reason | None:
+        try:
+            arrival.finish(self.call, self.name, self.disks or drbd.backing_disks(self.call.runner, self.name))
+        except OSError as error:
+            return _unwritable(error)
+        return None
 
     def resume(self) -> None:
         """Take the guest over, including a file system freeze that a backup on the peer has requested."""
@@ -125,3 +146,7 @@ class Receiver(Migration):
             self.call.warn(f"{self.name}: {difference}, and was not set: check both with timedatectl")
         except Failure:
             pass  # its agent does not answer, or refuses
+
+
+def _unwritable(error: OSError) -> Reason:
+    return Reason(Cause.OTHER, f"its receiver cannot write a state file: {error.strerror}")

@@ -7,7 +7,6 @@ from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
-from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import BIOS, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
@@ -30,7 +29,6 @@ from kisscluster.cluster.decide.migration.protocol import (
 )
 from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, QEMU_ERROR, Cause, Reason
 from kisscluster.cluster.decide.migration.sender import (
-    FINISHING,
     SENT,
     SWITCHOVER,
     TRANSFERRING,
@@ -45,7 +43,7 @@ from kisscluster.cluster.decide.migration.stages import HANDED_OVER
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.migration import negotiation
-from kisscluster.cluster.migration.context import QMP_TIMEOUT, Migration, run_phases
+from kisscluster.cluster.migration.context import PAUSED_POLL, QMP_TIMEOUT, Migration, run_phases
 from kisscluster.cluster.migration.scheduling import failures
 from kisscluster.cluster.migration.steering import Steering
 from kisscluster.cluster.observe import disk_holders
@@ -57,7 +55,6 @@ from kisscluster.hypervisor import io_threads, multifd, qemu, variable_watch
 from kisscluster.hypervisor.qmp import Qmp
 
 FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
-PAUSED_POLL = POLL_INTERVAL / 5  # seconds, while the guest runs on neither node
 
 
 class Sender(Migration):
@@ -98,9 +95,8 @@ class Sender(Migration):
         if state.phase in TRANSFERRING:
             self.refresh()
             return self.observe_transfer()
-        if (guest := self.state()) == FINISHING:
-            clock.sleep(PAUSED_POLL)
-        return Facts(self.node, self.facts, guest=guest, ended=self.ended())
+        self.refresh(PAUSED_POLL if state.step is Step.WAIT else 0)
+        return Facts(self.node, self.facts, guest=self.state(), ended=self.ended())
 
     def observe_transfer(self) -> Facts:
         answer = self.qmp("query-migrate")

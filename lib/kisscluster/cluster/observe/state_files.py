@@ -220,6 +220,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -
         off=run.has(Run.OFF.at(whose) / name),
         outgoing=run.read(Run.OUTGOING.at(whose) / name) or "",
         incoming=run.read(Run.INCOMING.at(whose) / name) or "",
+        unflushed=run.has(Run.UNFLUSHED.at(whose) / name),
         tried=tried,
         missed=missed,
         moved_away=run.has(Run.MOVED_AWAY.at(whose) / name),

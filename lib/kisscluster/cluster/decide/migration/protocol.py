@@ -2,7 +2,7 @@
 
 The sender reports `go`. It then reports `gone` once its guest has stopped permanently and the peer has the memory, or
 `over` if the guest stays. The receiver starts a waiting QEMU, and resumes the guest only with two proofs: it has read
-`gone`, and the peer is not primary.
+`gone`, and the peer is not primary. After `gone`, the sender stays primary until the receiver has flushed its disk.
 """
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -134,6 +134,11 @@ def report_may_be_late(node: NodeFacts, vm: VmFacts) -> bool:
 def awaits_demotion(vm: VmFacts) -> bool:
     """The guest's memory is only here, and it can continue as soon as the peer's disk is closed."""
     return vm.peer.outgoing == LEFT and can_receive(vm) and vm.peer_primary and not vm.down
+
+
+def awaits_flush(vm: VmFacts) -> bool:
+    """After a power loss, DRBD would resync the guest's last writes only from a copy that was still primary."""
+    return vm.connected and vm.peer.unflushed
 
 
 def may_await_report(node: NodeFacts, vm: VmFacts) -> bool:

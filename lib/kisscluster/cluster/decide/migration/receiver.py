@@ -37,6 +37,7 @@ class Step(Enum):
     LISTEN = auto()
     DECLINE = auto()  # send the reason to the sender
     DISCARD = auto()  # end QEMU, and demote the disk
+    FLUSH = auto()  # store the sender's last writes, and end its precedence
     RESUME = auto()
     CLOSE = auto()
 
@@ -78,6 +79,8 @@ def next_step(state: State, facts: Facts, seconds: float) -> State:
             return State(Step.CLOSE, Phase.ENDED)
     if facts.error:
         return _discard(facts.error)
+    if vm.peer.outgoing == LEFT and vm.me.unflushed:
+        return State(Step.FLUSH, Phase.ARRIVED)
     if handed_over(vm) and facts.guest in (PAUSED, RUNNING):
         return State(Step.RESUME, Phase.ENDED)
     if vm.peer.outgoing == LEFT or (facts.guest == PAUSED and report_may_be_late(node, vm)):

@@ -12,6 +12,7 @@ from kisscluster.cluster.decide.migration.protocol import (
     DONE_TIMEOUT,
     READY_TIMEOUT,
     abort_reason,
+    awaits_flush,
     port_of,
     settled,
 )
@@ -94,6 +95,8 @@ def next_step(state: State, facts: Facts, seconds: float) -> State:
             return State(Step.POSTPONE, Phase.ENDED, state.reason.extended(NO_ANSWER))
         case Phase.RESUMING:
             return _report(None if facts.guest in SENT else state.reason)
+        case Phase.RELEASING if facts.guest == FINISHED and awaits_flush(facts.vm) and seconds < DONE_TIMEOUT:
+            return state._replace(step=Step.WAIT)
         case Phase.RELEASING:
             return State(Step.RELEASE if facts.guest == FINISHED else Step.WAIT, Phase.SETTLING)
         case Phase.SETTLING if settled(facts.node, facts.vm):

@@ -15,7 +15,8 @@ NODES = st.sampled_from([
     f.node(f.DEAD._replace(starting=True)), f.node(me={"leaving": True}), f.node(peer={"standby": True})])
 DISKS = st.sampled_from([f.PRIMARY, BOTH_PRIMARY, f.PEER_PRIMARY, f.FROZEN, f.ALONE, None])
 OUTGOING = st.sampled_from(["go", "gone", "over", ""])
+INCOMING = st.sampled_from(["", "16010", "16010 ready", "16010 no: never"])
 SENDERS = st.builds(
-    f.vm, DISKS, st.builds(f.copy, incoming=st.sampled_from(["", "16010", "16010 ready", "16010 no: never"])),
+    f.vm, DISKS, st.builds(f.copy, incoming=INCOMING, unflushed=st.booleans()),
     outgoing=OUTGOING, missed=st.sampled_from(["", reasons.PEER_SILENT.text]))
 RECEIVERS = st.builds(f.vm, DISKS, st.builds(f.copy, DISKS, outgoing=OUTGOING), incoming=st.just("16010"))

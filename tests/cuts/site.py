@@ -23,7 +23,7 @@ DEADTIME = 4
 
 
 class CutPair(VirtualPair):
-    disks = {**dict.fromkeys(VMS, 2 * VOLUME_MIB), "spare": 64}
+    disks = {**dict.fromkeys(VMS, (virtual.SEVERAL + 1) * VOLUME_MIB), "spare": 64}
 
 
 class Finding(AssertionError):
@@ -100,9 +100,9 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
+def running_site(seed: int, plant: str = "true", volumes: int = 1) -> Iterator[Site]:
     """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
-    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=virtual.clock_factor(), forgets=seed)
+    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=virtual.clock_factor(), forgets=seed, volumes=volumes)
     try:
         for node in NODES:
             nodes.booted(node)

@@ -40,11 +40,19 @@ class ForgettingDisks:
         """For QEMU, in place of the file's name."""
         return f"nbd+unix:///{disk.name}?socket={self.socket}"
 
+    def delay_flushes(self, name: str, seconds: float) -> None:
+        """Until the power loss."""
+        draft = self.socket.with_name("delay")
+        draft.write_text(str(seconds))
+        draft.rename(draft.with_name(f"{name}.raw.delay"))
+
     def _forgotten(self) -> dict[str, int]:
         return {name: int(count) for name, count in re.findall(r"(\w+)\.raw forgot (\d+)", self.log.read_text())}
 
     def lose_power(self) -> dict[str, int]:
         """Call this after the end of QEMU. It returns the number of blocks that each disk has lost."""
+        for delay in self.socket.parent.glob("*.delay"):
+            delay.unlink()
         try:
             wait(lambda: self._alive() and len(self._forgotten()) == len(self.disks), PATIENCE, "each disk forgets")
         finally:

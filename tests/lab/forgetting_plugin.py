@@ -4,6 +4,8 @@
 
 Each file of the folder is an export. Writes go to the file at once, so that a test sees what the node sees. At the
 power loss, some blocks that were written since the last flush get one of their earlier contents back.
+
+While a file NAME.delay exists, each flush of NAME takes the seconds in that file. Removing it aborts such a flush.
 """
 
 from __future__ import annotations
@@ -12,6 +14,8 @@ import importlib
 import math
 import os
 import random
+import time
+from pathlib import Path
 
 API_VERSION = 2
 BLOCK = 4096
@@ -23,6 +27,7 @@ class Disk:
     def __init__(self, name: str) -> None:
         self.name = name
         self.file = os.open(os.path.join(options["folder"], name), os.O_RDWR)
+        self.delay = Path(options["folder"], f"{name}.delay")
         self.earlier: dict[int, list[bytes]] = {}  # by block: its contents since the last flush
 
 
@@ -31,7 +36,7 @@ def config(key: str, value: str) -> None:
 
 
 def thread_model() -> int:
-    return int(importlib.import_module("nbdkit").THREAD_MODEL_SERIALIZE_ALL_REQUESTS)
+    return int(importlib.import_module("nbdkit").THREAD_MODEL_SERIALIZE_REQUESTS)
 
 
 def open(readonly: bool) -> Disk:
@@ -53,6 +58,11 @@ def pwrite(disk: Disk, data: memoryview, offset: int, flags: int) -> None:
 
 
 def flush(disk: Disk, flags: int) -> None:
+    end = time.monotonic() + (float(disk.delay.read_text()) if disk.delay.exists() else 0)
+    while time.monotonic() < end:
+        if not disk.delay.exists():
+            return
+        time.sleep(0.01)
     disk.earlier.clear()
 
 

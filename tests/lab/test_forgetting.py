@@ -4,8 +4,11 @@ import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.lab.forgetting import ForgettingDisks
+import pytest
+
+from tests.lab.forgetting import PATIENCE, ForgettingDisks
 from tests.lab.forgetting_plugin import BLOCK
+from tests.lab.pair import wait
 
 
 def after_power_loss(seed: int) -> tuple[bytes, int]:
@@ -19,6 +22,21 @@ def after_power_loss(seed: int) -> tuple[bytes, int]:
         subprocess.run(["qemu-io", "--format=raw", "--cache=writeback", *commands, disks.address(disk)])
         lost = disks.lose_power()["disk"]
         return disk.read_bytes()[::BLOCK], lost
+
+
+def test_delayed_flush_stores_nothing_if_the_power_fails_meanwhile() -> None:
+    with TemporaryDirectory() as folder:
+        disk = Path(folder, "disk.raw")
+        disk.write_bytes(bytes(BLOCK))
+        disks = ForgettingDisks([disk], "1")
+        disks.delay_flushes("disk", 600)
+        command = ["qemu-io", "--format=raw", "--cache=writeback", "--cmd=write -P 1 0 4k", "--cmd=flush"]
+        with subprocess.Popen([*command, disks.address(disk)]) as client:
+            wait(lambda: disk.read_bytes()[0], PATIENCE, "the write")
+            with pytest.raises(subprocess.TimeoutExpired):
+                client.wait(0.5)
+            client.kill()
+        assert disks.lose_power() == {"disk": 1} and disk.read_bytes() == bytes(BLOCK)
 
 
 def test_disk_keeps_flushed_blocks_and_loses_a_seeded_part_of_the_others() -> None:

@@ -1,10 +1,14 @@
 """The judge of tests/cuts catches planted faults. `make cuts` runs it on the product as it is."""
 
+from collections.abc import Callable
+
 import pytest
 
+from tests.cuts import migration
 from tests.cuts.cutting import Cutter
 from tests.cuts.plan import Trial
-from tests.cuts.site import Finding, running_site
+from tests.cuts.site import Finding, Site, running_site
+from tests.lab.virtual import SEVERAL
 
 LIB = "/usr/share/kisscluster/lib/kisscluster"
 IN_RESYNC = Trial("service", "secondary", "target")
@@ -36,3 +40,23 @@ def test_copy_that_loses_power_during_its_resync_gets_all_blocks() -> None:
         for _ in range(TRIES):
             cutter.play(IN_RESYNC)
         assert cutter.cuts["resync"]
+
+
+@pytest.mark.hours
+def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration() -> None:
+    with running_site(2, volumes=SEVERAL) as site:
+        migration.before_handover(site)
+        migration.at_handover(site)
+        migration.after_handover(site)
+
+
+@pytest.mark.parametrize(("plant", "cut", "finding"), [
+    (f"sed -i 's/:= arrival.give_way(call, name)/:= None/' {LIB}/cluster/act/cut_resync.py",
+     migration.before_handover, "is the source"),
+    (f"sed -i 's/and vm.peer.unflushed/and False/' {LIB}/cluster/decide/migration/protocol.py",
+     migration.at_handover, "differ"),
+], ids=["the receiver counts as a crashed primary", "the sender awaits no flush"])
+def test_planted_fault_of_a_migration_is_caught(plant: str, cut: Callable[[Site], None], finding: str) -> None:
+    with running_site(2, plant, SEVERAL) as site, pytest.raises(Finding, match=finding) as caught:
+        cut(site)
+    print(caught.value)

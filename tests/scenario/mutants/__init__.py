@@ -434,4 +434,12 @@ MUTANTS = [
     Mutant("89-a-boot-forgets-the-takeover", "a survivor connects after its boot, whatever the peer reports", {
         "cluster.decide.safety_rules.may_have_old_instance": answers(
             lambda right, node, vm: right and vm.me.drbd is not None)}),
+    Mutant("99-the-receiver-is-a-crashed-primary", "after a power cut in a migration, either copy may win", {
+        "cluster.act.arrival.give_way": becomes(lambda call, name: None)}),
+    Mutant("99-arriving-without-a-sync", "a power loss takes `arriving` from a migration's receiver", {
+        "base.state_names.Var.ARRIVING": lambda right: VarFolder(right).by(right.writers)}),
+    Mutant("99-arriving-outlasts-the-handover", "the copy of a guest that has moved still gives way", {
+        "cluster.act.arrival.finish": becomes(lambda call, name, disks: call.remove(call.run, Run.UNFLUSHED / name))}),
+    Mutant("99-the-sender-awaits-no-flush", "the sender demotes its disk while the receiver's may lack its writes", {
+        "cluster.decide.migration.protocol.awaits_flush": NO}),
 ]

@@ -53,7 +53,7 @@ def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration() -> N
 @pytest.mark.parametrize(("plant", "cut", "finding"), [
     (f"sed -i 's/:= arrival.give_way(call, name)/:= None/' {LIB}/cluster/act/cut_resync.py",
      migration.before_handover, "is the source"),
-    (f"sed -i 's/and vm.peer.unflushed/and False/' {LIB}/cluster/decide/migration/protocol.py",
+    (f"sed -i 's/vm.peer.unflushed or//' {LIB}/cluster/decide/migration/protocol.py",
      migration.at_handover, "differ"),
 ], ids=["the receiver counts as a crashed primary", "the sender awaits no flush"])
 def test_planted_fault_of_a_migration_is_caught(plant: str, cut: Callable[[Site], None], finding: str) -> None:

@@ -136,9 +136,9 @@ def awaits_demotion(vm: VmFacts) -> bool:
     return vm.peer.outgoing == LEFT and can_receive(vm) and vm.peer_primary and not vm.down
 
 
-def awaits_flush(vm: VmFacts) -> bool:
+def awaits_flush(node: NodeFacts, vm: VmFacts) -> bool:
     """After a power loss, DRBD would resync the guest's last writes only from a copy that was still primary."""
-    return vm.connected and vm.peer.unflushed
+    return vm.connected and (vm.peer.unflushed or not node.alive)  # a new kc-heartbeat has none of the peer's facts
 
 
 def may_await_report(node: NodeFacts, vm: VmFacts) -> bool:

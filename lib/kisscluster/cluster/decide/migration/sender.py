@@ -86,6 +86,7 @@ class Facts(NamedTuple):
 def next_step(state: State, facts: Facts, seconds: float) -> State:
     """`seconds`: for how long the phase has lasted."""
     is_finishing = facts.guest == FINISHING and seconds < DONE_TIMEOUT
+    is_sent = facts.guest == FINISHED and seconds < DONE_TIMEOUT
     match state.phase:
         case Phase.TAKING_BACK | Phase.RELEASING if is_finishing:
             return state._replace(step=Step.WAIT)
@@ -95,7 +96,7 @@ def next_step(state: State, facts: Facts, seconds: float) -> State:
             return State(Step.POSTPONE, Phase.ENDED, state.reason.extended(NO_ANSWER))
         case Phase.RESUMING:
             return _report(None if facts.guest in SENT else state.reason)
-        case Phase.RELEASING if facts.guest == FINISHED and awaits_flush(facts.vm) and seconds < DONE_TIMEOUT:
+        case Phase.RELEASING if is_sent and awaits_flush(facts.node, facts.vm):
             return state._replace(step=Step.WAIT)
         case Phase.RELEASING:
             return State(Step.RELEASE if facts.guest == FINISHED else Step.WAIT, Phase.SETTLING)

@@ -8,7 +8,14 @@ from kisscluster.cluster.decide.migration.deadline import Budget
 from kisscluster.cluster.decide.migration.reasons import PEER_SILENT, TIMED_OUT
 from kisscluster.cluster.decide.migration.sender import Facts, Phase, State, Step, next_step
 from tests.unit import facts as f
-from tests.unit.cluster.decide.migration.generated import GUESTS, NODES, OPTIONAL_REASONS, REASONS, SENDERS
+from tests.unit.cluster.decide.migration.generated import (
+    BOTH_PRIMARY,
+    GUESTS,
+    NODES,
+    OPTIONAL_REASONS,
+    REASONS,
+    SENDERS,
+)
 
 TIME_LIMIT = 600
 SECONDS = {Phase.WAITING: 90, Phase.SENDING: TIME_LIMIT, Phase.CANCELLING: 20, Phase.TAKING_BACK: 60,
@@ -57,3 +64,14 @@ def test_only_a_shutdown_kills_a_qemu_and_never_one_that_may_wait_for_its_disk(n
 def test_failed_transfer_does_not_blame_the_guest_while_the_peer_is_silent():
     facts = Facts(f.node(f.SILENT), f.vm(f.PRIMARY, outgoing="go"), "failed", error=TIMED_OUT)
     assert next_step(State(Step.STEER, Phase.SENDING), facts, 1).reason == PEER_SILENT
+
+
+@pytest.mark.parametrize(("node", "disk", "unflushed", "step"), [
+    (f.node(), BOTH_PRIMARY, True, Step.WAIT),
+    (f.node(f.DEAD._replace(starting=True)), BOTH_PRIMARY, False, Step.WAIT),
+    (f.node(), BOTH_PRIMARY, False, Step.RELEASE),
+    (f.node(f.SILENT), f.FROZEN, True, Step.RELEASE),
+])
+def test_sender_releases_a_connected_disk_only_after_the_receivers_flush(node, disk, unflushed, step):
+    facts = Facts(node, f.vm(disk, f.copy(unflushed=unflushed), outgoing="gone"), guest="postmigrate")
+    assert next_step(State(Step.REPORT, Phase.RELEASING), facts, 1).step is step

@@ -15,9 +15,7 @@ from tests.lab.progress import report_progress
 
 VM = "web1"
 FLUSH = 2.0  # seconds, on the nodes' clocks
-CALLS = ("nft 'add table inet lab; add chain inet lab calls {{ type filter hook output priority 0; }}; "
-         "add rule inet lab calls tcp dport {} tcp flags == syn drop'")
-ANY_CALL = "nft delete table inet lab"
+BLOCK, UNBLOCK = "ip rule add pref 9 iif lo ipproto tcp {} unreachable", "ip rule delete pref 9"
 
 
 def before_handover(site: Site) -> None:
@@ -31,12 +29,15 @@ def at_handover(site: Site) -> None:
     """The sender has just demoted its disk, so no resync would cover its last writes."""
     sender, receiver = _begin(site)
     _flush_slowly(site, receiver)
-    site.run(sender, ANY_CALL)
+    site.run(receiver, UNBLOCK)
     site.wait(lambda: not site.copy(sender, VM, FLAGS, 1)[0] & PRIMARY, "the sender's demotion", 0.005)
     site.nodes.power_off(*NODES)
     if differing := site.differences(VM):
         raise Finding(f"the copies of {VM} differ in {len(differing)} blocks")
-    _recover(site, receiver)
+    for node in NODES:
+        site.nodes.switch_on(node)
+    site.check()
+    report_progress("the copies were equal at the sender's demotion")
 
 
 def after_handover(site: Site) -> None:
@@ -50,7 +51,7 @@ def after_handover(site: Site) -> None:
 def _begin(site: Site) -> tuple[str, str]:
     """Both disks become primary, but the guest's memory cannot pass. Return the sender and the receiver."""
     receiver = other(sender := site.place(VM))
-    site.run(sender, CALLS.format(f"{FIRST_PORT}-{FIRST_PORT + PORTS}"))
+    site.run(receiver, BLOCK.format(f"sport {FIRST_PORT}-{FIRST_PORT + PORTS}"))
     site.run(sender, f"kc-migrate --no-wait {VM}")
     site.wait(lambda: "ready" in site.text(receiver, f"/run/kisscluster/local/incoming/{VM}"), "a waiting QEMU", 0.2)
     assert site.text(receiver, "/proc/drbd").count("Primary/Primary") == site.nodes.volumes
@@ -76,7 +77,7 @@ def _recover(site: Site, winner: str) -> None:
     """Of two crashed primaries, DRBD prefers the one that has called the other. So the winner may not call."""
     nodes = site.nodes
     nodes.power_on(winner)
-    site.run(winner, CALLS.format(VMS[VM].port))
+    site.run(winner, BLOCK.format(f"dport {VMS[VM].port}"))
     nodes.power_on(other(winner))
     site.wait_until_mirrored(VM)
     log = site.run(winner, "dmesg")
@@ -85,7 +86,7 @@ def _recover(site: Site, winner: str) -> None:
         roles = re.findall(rf"drbd{minor}\b.*Began resync as (\w+)", log)
         if roles != ["SyncSource"]:
             raise Finding(f"{VM}/{volume}: expected that {winner} is the source of one resync, but it was {roles}")
-    site.run(winner, ANY_CALL)
+    site.run(winner, UNBLOCK)
     site.check()
     assert nodes.both("ls /var/lib/kisscluster/arriving") == ["", ""]
     report_progress(f"{winner} has resynced each volume, and no flushed block is lost")

@@ -151,6 +151,25 @@ def test_guest_that_powered_itself_off_stays_off_until_it_is_started(node: FakeN
     assert "systemctl start kc-vm@web1.service" in node.called()
 
 
+@pytest.mark.parametrize(("state", "running", "code", "is_written"), [
+    ("Connected Primary/Secondary UpToDate/UpToDate r", "", "exited", True),
+    ("Connected Primary/Primary UpToDate/UpToDate r", "", "exited", False),
+    ("WFConnection Primary/Unknown UpToDate/DUnknown s", "", "exited", False),
+    ("Connected Primary/Secondary UpToDate/UpToDate r", None, "exited", False),
+    ("Connected Primary/Secondary UpToDate/UpToDate r", "", "", False),
+], ids=["mirrored", "migrated", "frozen", "it never ran", "QEMU has not ended"])
+def test_stop_ends_with_a_write_that_awaits_the_peers_flush(node, state, running, code, is_written) -> None:
+    node.drbd("web1", state)
+    node.facts({"local/running/web1": running})
+    device = node.base / "drbd11"
+    (link := node.base / "by-res/web1/0").unlink()
+    link.symlink_to(device)
+    device.write_bytes(data := os.urandom(8192))
+    os.utime(device, (0, 0))
+    assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT="success", EXIT_CODE=code).returncode == 0
+    assert (device.stat().st_mtime > 0, device.read_bytes()) == (is_written, data)
+
+
 def test_crashed_guest_still_counts_as_running_after_kc_vm_stop_ended(node: FakeNode) -> None:
     node.facts({"local/running/web1": ""})
     assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT="signal").returncode == 0

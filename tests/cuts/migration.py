@@ -1,4 +1,4 @@
-"""Both nodes lose power at a chosen moment of a migration. The node that does not run the guest flushes slowly."""
+"""Both nodes lose power at a chosen moment of a migration or a stop. The mirror flushes slowly."""
 
 from __future__ import annotations
 
@@ -46,6 +46,18 @@ def after_handover(site: Site) -> None:
     site.run(sender, f"kc-migrate --timeout {PATIENCE} {VM}")
     _cut_after_a_flush(site, sender)
     _recover(site, receiver)
+
+
+def at_stop(site: Site) -> None:
+    """The guest has ended, and its disk has just been demoted."""
+    node = site.place(VM)
+    _flush_slowly(site, other(node))
+    site.run(node, f"systemd-run --quiet kc-vm-stop --now {VM}")
+    site.wait(lambda: not site.copy(node, VM, FLAGS, 1)[0] & PRIMARY, "the demotion", 0.005)
+    site.nodes.power_off(*NODES)
+    if lost := judge.lost_blocks(site.copy(other(node), VM), judge.flushes(site.nodes.reports[VM])):
+        raise Finding(f"the mirror of {VM} lacks {len(lost)} flushed blocks")
+    report_progress("the mirror had every flushed block at the demotion")
 
 
 def _begin(site: Site) -> tuple[str, str]:

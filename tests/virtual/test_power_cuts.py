@@ -50,12 +50,20 @@ def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration() -> N
         migration.after_handover(site)
 
 
+@pytest.mark.hours
+def test_no_flushed_block_is_lost_if_both_nodes_lose_power_after_a_stop() -> None:
+    with running_site(2, volumes=SEVERAL) as site:
+        migration.at_stop(site)
+
+
 @pytest.mark.parametrize(("plant", "cut", "finding"), [
     (f"sed -i 's/:= arrival.give_way(call, name)/:= None/' {LIB}/cluster/act/cut_resync.py",
      migration.before_handover, "is the source"),
     (f"sed -i 's/vm.peer.unflushed or//' {LIB}/cluster/decide/migration/protocol.py",
      migration.at_handover, "differ"),
-], ids=["the receiver counts as a crashed primary", "the sender awaits no flush"])
+    (f"sed -i 's/ flush_mirror(call, vm.name)/ pass/' {LIB}/cluster/commands/kc_vm_stop.py",
+     migration.at_stop, "lacks"),
+], ids=["the receiver counts as a crashed primary", "the sender awaits no flush", "a stop awaits no flush"])
 def test_planted_fault_of_a_migration_is_caught(plant: str, cut: Callable[[Site], None], finding: str) -> None:
     with running_site(2, plant, SEVERAL, quick=True) as site, pytest.raises(Finding, match=finding) as caught:
         cut(site)

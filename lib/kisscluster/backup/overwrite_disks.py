@@ -26,7 +26,7 @@ from kisscluster.cluster.decide.promote import Promotion, verdict_for_tools
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, facts_of, read_flag
-from kisscluster.toolkit.flushing import flush_both_copies
+from kisscluster.hypervisor.flushing import flush_both_copies
 
 FLAG_TIMEOUT = 30.0  # seconds for the peer to store the flag
 ROLE_TIMEOUT = 40.0  # seconds for the disk to become primary, or secondary again

@@ -33,8 +33,8 @@ from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
 from kisscluster.hypervisor import block_filters, qemu
+from kisscluster.hypervisor.flushing import flush_both_copies, rewrite
 from kisscluster.hypervisor.hardware import volume_name
-from kisscluster.toolkit.flushing import flush_both_copies, rewrite
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0

@@ -33,7 +33,7 @@ copy_to_disk(open(sys.argv[1], "rb"), os.path.getsize(sys.argv[1]), os.open(sys.
 ROLLBACK = """
 import sys, types
 from kisscluster.backup.snapshot.kc_rollback import write_back
-from kisscluster.toolkit.flushing import flush_both_copies
+from kisscluster.hypervisor.flushing import flush_both_copies
 write_back(types.SimpleNamespace(progress=lambda *_: None), "web1", sys.argv[1], {0: sys.argv[2]})
 flush_both_copies(sys.argv[2:])
 """

@@ -426,6 +426,8 @@ MUTANTS = [
             lambda volumes: ([volume._replace(was_primary=False) for volume in volumes],))}),
     Mutant("32-only-the-marker-tells", "a node that could not set `ahead` reports nothing", {
         "cluster.decide.unmet.has_written_alone": NO}),
+    Mutant("99-a-stop-awaits-no-flush", "a disk is demoted while the peer's cache has its last writes", {
+        "cluster.commands.kc_vm_stop.flush_mirror": becomes(lambda call, name: None)}),
     Mutant("10-a-refused-resync-hides-writes", "a copy that has refused a resync gives way to a false marker", {
         "cluster.decide.identifiers.never_wrote_alone": hears(
             lambda volumes: ([volume._replace(outdated=False) for volume in volumes],))}),

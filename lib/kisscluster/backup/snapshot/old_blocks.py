@@ -147,6 +147,14 @@ class BlockServer:
             ready, _, _ = select.select([self.qemu], [], [], POLL_INTERVAL)
             self._check(bool(ready))
 
+    def excuse(self, rewrite: Callable[[], None]) -> None:
+        """After QEMU's end, run a write that changes no data. Any earlier write still voids the snapshot."""
+        self.settle()
+        self._check(False)
+        rewrite()
+        if self.final_counts is not None:
+            self.final_counts = self.written()
+
     def _serve(self, client: socket.socket) -> None:
         try:
             name = nbd.handshake(client, lambda name: self.exports[name].size)

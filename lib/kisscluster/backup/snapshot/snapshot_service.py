@@ -22,6 +22,7 @@ from kisscluster.cluster.for_tools.snapshot_control import control_socket, data_
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, BEGUN, MAX_AGE, SEALED, SnapshotState
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import hardware
+from kisscluster.hypervisor.flushing import flush_both_copies
 
 USAGE_INTERVAL = 5.0  # seconds between two updates of the space used
 COMMAND_TIMEOUT = 1.0
@@ -98,6 +99,8 @@ class Service:
                 return "QEMU has not connected all disks"
             self.extra_volumes = read_extra_volumes(self.vm)
             self.set_state(self.state._replace(phase=ACTIVE))
+        elif request == snapshot_control.FLUSH:
+            self.server.excuse(lambda: flush_both_copies(kernel.volumes(self.name)))
         elif request == snapshot_control.SEAL:
             notify(f"WATCHDOG_USEC={SEAL_TIMEOUT * 1000000}")
             self.server.seal(sealed_folder(self.state.text, self.name), self.extra_volumes)

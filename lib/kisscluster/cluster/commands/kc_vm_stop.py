@@ -4,7 +4,7 @@ import argparse
 from contextlib import suppress
 
 from kisscluster.base import clock
-from kisscluster.base.cli import JOURNAL_TIMEOUT, Call, Command
+from kisscluster.base.cli import JOURNAL_TIMEOUT, Call, Command, error_text
 from kisscluster.base.config import Resource, Vm
 from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.node_names import quoted
@@ -42,8 +42,11 @@ from kisscluster.cluster.arguments import (
 )
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.safety_rules import must_end
+from kisscluster.cluster.for_tools import hooks
+from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor.flushing import flush_both_copies
 
 SLOWEST_SHUTDOWN = 3600.0  # seconds after that in which a power-off is not the guest's own wish; updates take long
 LOOK_INTERVAL = 2.0  # seconds between two checks whether a guest that shuts down also runs on the peer
@@ -102,6 +105,20 @@ def end_qemu(call: Call, vm: Resource) -> int:
     return cut_power(call, vm.name, process)
 
 
+def flush_mirror(call: Call, name: str) -> None:
+    """The demotion comes next. After it, no resync would mend what the peer's cache loses in a power cut."""
+    disk = kernel.read().get(name)
+    if disk is None or not disk.even or (disk.role, disk.peer_role) != ("Primary", "Secondary") or call.dry:
+        return  # a migration has its own flush, and DRBD keeps track of what a resync or a lost peer lacks
+    try:
+        if hooks.has_snapshot(call, name):
+            hooks.flush_by_snapshot(call, name)
+        else:
+            flush_both_copies(kernel.volumes(name))
+    except (Failure, OSError) as error:
+        call.warn(f"{name}: its last writes may still be in the peer's cache: {error_text(error)}")
+
+
 def clean_up(call: Call, vm: Resource) -> int:
     """Remove the interfaces and state files after QEMU has exited. A guest that powered itself off stays off."""
     if isinstance(vm, Vm):
@@ -112,6 +129,9 @@ def clean_up(call: Call, vm: Resource) -> int:
     if (age := call.run.age(Run.PRESSED / vm.name)) is not None:
         asked |= clean and age < SLOWEST_SHUTDOWN
         call.remove(call.run, Run.PRESSED / vm.name)
+    # Nothing else may write: QEMU has ended, and a restore waits for the end of `running`
+    if (clean or asked) and call.environment.get("EXIT_CODE") and call.run.has(Run.RUNNING / vm.name):
+        flush_mirror(call, vm.name)
     if clean and not asked and call.run.has(Run.RUNNING / vm.name):
         call.log(f"{vm.name}: the guest switched itself off; start it again with: kc-vm-start {vm.name}")
         call.write(call.run, Run.OFF / vm.name, "")

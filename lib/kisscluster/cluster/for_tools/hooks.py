@@ -14,6 +14,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 REHEARSAL_UNIT = "kc-rehearse.service"
 BACKGROUND_UNITS = {Lock.REHEARSING: REHEARSAL_UNIT, Lock.PROVING: SANDBOX_SCOPE}
+FLUSH_TIMEOUT = 30.0  # seconds; half of what systemd allows for a guest's clean-up
 THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
 # Seconds. The guest pauses until its busy disk has flushed. If we gave up meanwhile, nobody would resume it.
 DETACH_TIMEOUT = 60.0
@@ -39,6 +40,13 @@ def attach_snapshot(call: Call, name: str, disks: int) -> str:
         call.warn(f"{name}: it starts without its snapshot: {failure}")
         return ""
     return snapshot_control.data_socket(call, name)
+
+
+def flush_by_snapshot(call: Call, name: str) -> None:
+    """The service flushes both copies of an ended guest. It would take anybody else's write for a change."""
+    from kisscluster.cluster.for_tools import snapshot_control
+
+    snapshot_control.ask(snapshot_control.control_socket(call, name), snapshot_control.FLUSH, FLUSH_TIMEOUT)
 
 
 def end_backup_and_snapshot(call: Call, name: str) -> str:

@@ -10,7 +10,7 @@ from kisscluster.base.systemd import unit, wait_for
 from kisscluster.hypervisor import qemu
 
 REQUEST_TIMEOUT = 3.0  # seconds
-ATTACH, KEEP, SEAL, END = "attach", "keep", "seal", "end"
+ATTACH, KEEP, FLUSH, SEAL, END = "attach", "keep", "flush", "seal", "end"
 STOP_TIMEOUT = 15.0  # seconds
 
 

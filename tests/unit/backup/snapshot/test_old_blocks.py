@@ -69,3 +69,16 @@ def test_saving_a_partial_block_or_one_beyond_the_disks_end_raises_an_error(
     with pytest.raises(OSError, match=f"QEMU sent {length} bytes at {offset}"):
         disk.put(offset, bytearray(b"a" * length))
     assert not any(disk.known)
+
+
+@pytest.mark.parametrize(("before", "is_void"), [(8, False), (12, True)], ids=["untouched", "written before"])
+def test_only_the_flush_at_a_guests_stop_may_write_beside_its_snapshot(tmp_path, monkeypatch, before, is_void) -> None:
+    monkeypatch.chdir(tmp_path)
+    counts = [before]
+    server = BlockServer("socket", [], lambda: counts[-1:])
+    server.final_counts = [8]
+    server.excuse(lambda: counts.append(before + 4))
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as idle:
+        server.poll(0, idle)
+    server.close()
+    assert (len(counts), bool(server.error)) == (2, is_void)

@@ -1,4 +1,4 @@
-"""Put what a tool has written to a guest's disks on stable storage, on both nodes."""
+"""Put what was written to a guest's disks on stable storage, on both nodes."""
 
 import os
 from collections.abc import Iterable

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from kisscluster.toolkit.flushing import flush_both_copies
+from kisscluster.hypervisor.flushing import flush_both_copies
 
 
 def test_flush_is_followed_by_a_completed_write_that_changes_nothing(

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 from tests.cuts import judge
 from tests.demo import real
-from tests.lab import drbd_common, package, pair, setup, speed, uml, virtual
+from tests.lab import drbd_common, package, pair, setup, speed, virtual
 from tests.lab.pair import NODES, VMS
 from tests.lab.progress import report_progress
 from tests.lab.virtual import VirtualPair
@@ -24,10 +24,6 @@ DEADTIME = 4
 
 class CutPair(VirtualPair):
     disks = {**dict.fromkeys(VMS, (virtual.SEVERAL + 1) * VOLUME_MIB), "spare": 64}
-
-
-class QuickCutPair(CutPair, uml.UmlPair):
-    pass
 
 
 class Finding(AssertionError):
@@ -104,14 +100,9 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(seed: int, plant: str = "true", volumes: int = 1, quick: bool = False) -> Iterator[Site]:
-    """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start.
-
-    `quick`: prefer User-Mode Linux. Only the guests' disks forget there, and it has no kc-configure.
-    """
-    deb = package.deb()
-    nodes = (QuickCutPair(deb, forgets=seed, volumes=volumes) if quick and uml.boots(deb) else
-             CutPair(deb, PACKAGES, virtual.clock_factor(), seed, volumes=volumes))
+def running_site(seed: int, plant: str = "true", volumes: int = 1) -> Iterator[Site]:
+    """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
+    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=virtual.clock_factor(), forgets=seed, volumes=volumes)
     try:
         for node in NODES:
             nodes.booted(node)
@@ -119,8 +110,7 @@ def running_site(seed: int, plant: str = "true", volumes: int = 1, quick: bool =
         guest = setup.boot_sector("numbering_guest.s", blocks=judge.BLOCKS, stride=judge.STRIDE, ticks=TICKS)
         virtual.make_volumes(nodes, guest, VOLUME_MIB)
         virtual.write_config(nodes, {"disk": "virtio"}, **real.settings(DEADTIME), failback="manual")
-        spare = f"{nodes.disk_prefix}d"
-        nodes.both(f"vgcreate -s 1M {POOL} {spare} && sync {spare} && {plant}", PATIENCE)  # LVM does not flush
+        nodes.both(f"vgcreate -s 1M {POOL} /dev/vdd && sync /dev/vdd && {plant}", PATIENCE)  # LVM does not flush
         virtual.mirror(nodes)
         nodes.both("systemctl mask --no-reload kc-notify.timer kc-night.timer", PATIENCE)  # they slow each recovery
         nodes.both("systemctl enable --now --no-block kisscluster.target && sync", PATIENCE)

@@ -21,7 +21,6 @@ class ForgettingDisks:
     def __init__(self, disks: Sequence[Path], seed: str) -> None:
         folder = disks[0].parent
         self.disks, self.socket, self.log = disks, folder / "nbd", folder / "nbdkit.log"
-        self.mounts: dict[Path, subprocess.Popen[bytes]] = {}
         ready = folder / "nbdkit.pid"
         for path in (self.socket, ready):
             path.unlink(missing_ok=True)
@@ -40,25 +39,6 @@ class ForgettingDisks:
     def address(self, disk: Path) -> str:
         """For QEMU, in place of the file's name."""
         return f"nbd+unix:///{disk.name}?socket={self.socket}"
-
-    def mount(self, disk: Path) -> Path:
-        """A file in place of the disk, for a client without NBD. Call unplug() before that client ends."""
-        (file := disk.with_suffix(".fuse")).touch()
-        self.mounts[file] = subprocess.Popen(
-            ["qemu-storage-daemon",
-             f"--blockdev=driver=nbd,node-name=disk,server.type=unix,server.path={self.socket},export={disk.name}",
-             f"--export=type=fuse,id=file,node-name=disk,mountpoint={file},writable=on"],
-            stdin=subprocess.DEVNULL, preexec_fn=isolate.die_with_parent)
-        wait(lambda: file.stat().st_size, PATIENCE, f"{file} is mounted")
-        return file
-
-    def unplug(self) -> None:
-        """Closing a mounted file would flush it."""
-        while self.mounts:
-            file, daemon = self.mounts.popitem()
-            daemon.kill()
-            daemon.wait()
-            subprocess.run(["umount", "--lazy", "--no-canonicalize", file], check=True)
 
     def delay_flushes(self, name: str, seconds: float) -> None:
         """Until the power loss."""
@@ -80,6 +60,5 @@ class ForgettingDisks:
         return self._forgotten()
 
     def close(self) -> None:
-        self.unplug()
         self.process.kill()
         self.process.wait()

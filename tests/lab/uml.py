@@ -17,7 +17,6 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from tests.lab import isolate, setup, virtual_image
-from tests.lab.forgetting import ForgettingDisks
 from tests.lab.pair import NETWORKS, NODES, VMS, Network
 from tests.lab.virtual import VirtualPair
 from tests.lab.virtual_node import MEMORY, Channel, Node, OnDots, mac
@@ -104,7 +103,7 @@ class Uml(Node):
 
 
 class UmlPair(VirtualPair):
-    """Its guests have no KVM, no disk can hang, and a pulled cable keeps its carrier. No system disk forgets."""
+    """Its guests have no KVM, no disk can hang, and a pulled cable keeps its carrier."""
 
     disk_prefix = "/dev/ubd"
     guests = setup.GUESTS
@@ -118,29 +117,16 @@ class UmlPair(VirtualPair):
 
     def _launch(self, node: str) -> Node:
         folder, number = self.directory / node, NODES.index(node) + 1
-        disks = [folder / f"{name}.raw" for name in self.disks]
-        if self.forgets is not None:
-            self.caches[node] = ForgettingDisks(disks, f"{self.forgets} {node} {self.started[node]}")
-            disks = [self.caches[node].mount(disk) for disk in disks]
         # One processor for each node: its kernel and its programs wake each other at every system call
         processors = sorted(os.sched_getaffinity(0))
         command = [
             "taskset", "--cpu-list", str(processors[number % len(processors)]),
             *kernel_command(folder, self.roots[node]), f"hostfs={folder / SHARED}",
-            *(f"ubd{position}{NO_LOCK}={disk}" for position, disk in enumerate(disks, 1)),
+            *(f"ubd{position}{NO_LOCK}={folder}/{name}.raw" for position, name in enumerate(self.disks, 1)),
             *(f"eth{position}=tuntap,{self.taps[node][network]},{mac(number, network)}"
               for position, network in enumerate(NETWORKS)),
             f"systemd.hostname={node}", f"systemd.machine_id={number:032x}", "systemd.show_status=0", "audit=0"]
         return Uml(node, folder, self.net.enter(*command), partial(self._note_dots, node))
-
-    def power_off(self, node: str, *more: str) -> None:
-        """A kernel must not see its disks go."""
-        forgetful = [name for name in (node, *more) if name in self.caches]
-        for name in filter(self.is_on, forgetful):
-            self.pause(name)
-        for name in forgetful:
-            self.caches[name].unplug()
-        super().power_off(node, *more)
 
     def cable(self, node: str, network: Network, up: bool) -> None:
         self.net.run("ip", "link", "set", self.taps[node][network], "up" if up else "down")

@@ -44,7 +44,7 @@ def test_copy_that_loses_power_during_its_resync_gets_all_blocks() -> None:
 
 @pytest.mark.hours
 def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration() -> None:
-    with running_site(2, volumes=SEVERAL, quick=True) as site:
+    with running_site(2, volumes=SEVERAL) as site:
         migration.before_handover(site)
         migration.at_handover(site)
         migration.after_handover(site)
@@ -65,6 +65,6 @@ def test_no_flushed_block_is_lost_if_both_nodes_lose_power_after_a_stop() -> Non
      migration.at_stop, "lacks"),
 ], ids=["the receiver counts as a crashed primary", "the sender awaits no flush", "a stop awaits no flush"])
 def test_planted_fault_of_a_migration_is_caught(plant: str, cut: Callable[[Site], None], finding: str) -> None:
-    with running_site(2, plant, SEVERAL, quick=True) as site, pytest.raises(Finding, match=finding) as caught:
+    with running_site(2, plant, SEVERAL) as site, pytest.raises(Finding, match=finding) as caught:
         cut(site)
     print(caught.value)

@@ -43,16 +43,11 @@ def test_copy_that_loses_power_during_its_resync_gets_all_blocks() -> None:
 
 
 @pytest.mark.hours
-def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration() -> None:
+def test_no_flushed_block_is_lost_if_both_nodes_lose_power_in_a_migration_or_a_stop() -> None:
     with running_site(2, volumes=SEVERAL) as site:
         migration.before_handover(site)
         migration.at_handover(site)
         migration.after_handover(site)
-
-
-@pytest.mark.hours
-def test_no_flushed_block_is_lost_if_both_nodes_lose_power_after_a_stop() -> None:
-    with running_site(2, volumes=SEVERAL) as site:
         migration.at_stop(site)
 
 

@@ -68,7 +68,7 @@ SUMMARY = {
         "guests run until the last battery is low, are then shut down, and boot when the power is back",
     "you reboot or power off a node": "its guests migrate to the peer first, for [up to 25 minutes](migration.md)",
     "a disk appears late in a boot":
-        "the node attaches it then. Its guests run on the peer meanwhile; after a power cut they wait",
+        "the node attaches it then. Its guests run on the peer meanwhile; if both nodes have booted, they wait",
     "both nodes lose power, and one returns":
         "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",
 }

@@ -447,6 +447,9 @@ ALARMS = {
         "that it is off, continue without it, and lose {loss}"),
     "down:old_copy": Row(CRITICAL, *ACCEPT),
     "down:unsure": Row(CRITICAL, *ACCEPT),
+    "down:split": Row(CRITICAL, "not running: both copies were written to, and the peer is away", "kc-resolve {vm}",
+        "reconnect the peer or switch it on, and then choose a copy; or, only if you have seen that it is off, "
+        "continue without it, and lose all that it wrote alone"),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",
         "kc-resolve {vm}", "repair that disk; or accept the loss"),
     "down:newest_missing": Row(CRITICAL, "not running: the peer's missing disk has data that this node lacks",

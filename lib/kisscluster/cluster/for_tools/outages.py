@@ -46,7 +46,7 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[s
     if running_where(node, vm) != "nowhere" or vm.stopped:
         return ""
     if vm.me.missing:
-        return "its disk on this node is missing"
+        return "its disk on this node is missing: see kc-status on the peer too"
     if pending := local.run.read(Run.PENDING / vm.name):
         return pending
     if failover_stalled(local.run, clock.boottime()):

@@ -108,6 +108,8 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
 
 def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
+    if vm.split and not frozen:
+        return problem("down:split", vm.name)
     loss = "all that it wrote since the copies were last in sync"
     # A confirmation means that the peer stays off. Without a proof, it may be cut off and run the guest.
     back = "bring the peer back with its links" if node.proven else "reconnect the peer or switch it on"
@@ -207,7 +209,7 @@ def unmet_problem(node: NodeFacts, vm: VmFacts) -> Problem | None:
     ways = (
         (vm.peer.missing, "unlock or connect that disk"),
         (vm.peer.has_disk, "repair the storage link"),
-        (vm.peer.disk, "repair that disk"),
+        (vm.peer.disk, "repair that disk without replacing it"),
         (True, f"attach that disk with kc-adjust on {PEER}"),
     )
     return problem("down:unmet", vm.name, advice=next(way for applies, way in ways if applies))
@@ -265,6 +267,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         return [problem("split:disputed", vm.name)]
     other_is_complete = drbd.connected and "UpToDate" in (drbd.disk, drbd.peer_disk) and not only_by_failure(vm)
     other_is_complete |= node.alive and not drbd.connected and vm.peer.ahead and vm.peer.disk in GOOD_DISK
+    other_is_complete &= not (vm.me.unmet and vm.peer.unmet) or vm.me.ahead or vm.peer.ahead
     failed = missing + [
         problem("disk:replace" if other_is_complete else "disk:repair", vm.name, node=name)
         for disk, name in ((drbd.disk, ME), (drbd.peer_disk, PEER))

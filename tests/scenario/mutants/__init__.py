@@ -141,7 +141,8 @@ RULES = {
     23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
     28: "One machine is the peer", 29: "Missing permits no write",
     30: "A booted node listens first", 31: "No start in a split brain", 32: "Both copies are read after a boot",
-    85: "A late disk", 88: "No guest on a partly good copy", 89: "An old instance never writes again"}
+    85: "A late disk", 88: "No guest on a partly good copy", 89: "An old instance never writes again",
+    99: "A handover waits for the peer's flush"}
 
 MUTANTS = [
     Mutant("01-links-are-read-twice", "the peer's state and the ping address are read at different times", {

@@ -19,7 +19,8 @@ class Dispute(StrEnum):
 
 KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
 KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
-KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure", "down:newest_missing", "down:unmet", "down:split"), Dispute.STALE)
+KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure", "down:newest_missing"), Dispute.STALE)
+KINDS |= dict.fromkeys(("down:unmet", "down:split"), Dispute.STALE)
 NEED_PROOF = ("down:peer_may_run", "frozen:peer_may_run")  # a choice may follow once the peer is known to be off
 INCOMPLETE = ("Inconsistent", *FAILED_DISK)
 FORCED = ("Outdated", "Inconsistent")

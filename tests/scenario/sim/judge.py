@@ -68,12 +68,10 @@ class Judge:
     def write(self, side: Side, number: int, good: bool) -> None:
         """An acknowledged write follows every earlier one, or something is lost."""
         vm = side.mirror.name
-        if vm not in self.world.machines[side.node].guests:
-            return  # it had two open writes, and ended with the first: no guest has seen this one confirmed
-        booted = self.world.machines[side.node].guests[vm].booted
-        if good and booted < self.booted.get(vm, 0.0):
-            self.violated(f"{vm}: an old instance on {side.node} writes to newer data")
-        self.booted[vm] = booted
+        if guest := self.world.machines[side.node].guests.get(vm):  # one with two open writes ends with the first
+            if good and guest.booted < self.booted.get(vm, 0.0):
+                self.violated(f"{vm}: an old instance on {side.node} writes to newer data")
+            self.booted[vm] = guest.booted
         if not good and vm in self.loss_accepted:
             self.loss_accepted.discard(vm)
         elif not good and vm not in self.forked:

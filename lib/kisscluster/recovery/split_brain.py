@@ -54,8 +54,7 @@ def _mark_inconsistent(call: Call, name: str) -> None:
     drbd.detach(call.runner, name).checked(f"{name}: drbdadm detach")
     for volume in drbd.volumes(call.runner, name):
         ended = drbd.mark_inconsistent(call.runner, volume)
-        # Only a volume with unreadable meta-data may stay unmarked: DRBD cannot attach it
-        if ended.status and drbd.generation(call.runner, volume).status in (0, Exit.TIMEOUT):
+        if ended.status and drbd.may_attach(call.runner, volume):
             ended.checked(f"{volume}: drbdadm set-gi")
 
 

@@ -3,18 +3,16 @@
 from contextlib import suppress
 
 from kisscluster.base.cli import Call
-from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Run, Var
-from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT
 from kisscluster.cluster.observe import kernel
 
 
 def begin(call: Call, name: str) -> None:
     """Call this before the receiver's disk becomes primary."""
-    if not call.write(call.state, Var.ARRIVING / name, ""):
-        call.state.make_durable(Var.ARRIVING / name)
+    markers.set_durably(call, call.state, Var.ARRIVING / name)
     call.write(call.run, Run.UNFLUSHED / name, "")
 
 
@@ -44,8 +42,7 @@ def give_way(call: Call, name: str) -> Completed | None:
         if kernel.is_attached(volume):
             continue
         ended = drbd.forget_primary(call.runner, volume)
-        # Only a volume with unreadable meta-data may stay as it is: DRBD cannot attach it
-        if ended.status and drbd.generation(call.runner, volume).status in (0, Exit.TIMEOUT):
+        if ended.status and drbd.may_attach(call.runner, volume):
             return ended
     cancel(call, name)
     return None

@@ -185,6 +185,11 @@ def metadata_readable(runner: Runner, name: str) -> bool:
     return generation(runner, name).status == 0
 
 
+def may_attach(runner: Runner, volume: str) -> bool:
+    """False only if the meta-data are known to be unreadable. A failed change to them then does no harm."""
+    return generation(runner, volume).status in (0, Exit.TIMEOUT)
+
+
 def backing_disks(runner: Runner, name: str) -> list[str]:
     return _call(runner, runner.query, "sh-ll-dev", name).stdout.split()
 

@@ -2,6 +2,7 @@
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm
+from kisscluster.base.state import VarState
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import VarFile
 from kisscluster.cluster.decide import promote, sync_marks
@@ -11,10 +12,11 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 
-def _set(call: Call, local: LocalNode, marker: VarFile) -> bool:
-    fresh = call.write(local.state, marker, "")
+def set_durably(call: Call, state: VarState, marker: VarFile) -> bool:
+    """Return True if the marker is new. The writer of an existing one may have been killed before its sync."""
+    fresh = call.write(state, marker, "")
     if not fresh:
-        local.state.make_durable(marker)
+        state.make_durable(marker)
     return fresh
 
 
@@ -23,7 +25,7 @@ def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
 
     This permits no write: before a promotion, use `mark_ahead`.
     """
-    return _set(call, local, Var.AHEAD / name)
+    return set_durably(call, local.state, Var.AHEAD / name)
 
 
 def drop_ahead(call: Call, local: LocalNode, name: str) -> None:
@@ -34,7 +36,7 @@ def drop_ahead(call: Call, local: LocalNode, name: str) -> None:
 
 def set_takeover(call: Call, local: LocalNode, name: str) -> None:
     """Record that the silent peer may still have an instance of the guest, which DRBD would unfreeze."""
-    _set(call, local, Var.TAKEOVER / name)
+    set_durably(call, local.state, Var.TAKEOVER / name)
 
 
 def drop_takeover(call: Call, local: LocalNode, name: str) -> None:

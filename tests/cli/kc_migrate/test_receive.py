@@ -160,6 +160,14 @@ def test_receiver_flushes_after_gone_and_then_lets_the_sender_demote_its_disk(no
         assert process.wait(30) == 0 and fake.was_asked("cont")
 
 
+def test_receiver_repeats_a_flush_that_has_timed_out_and_keeps_its_marks(node: FakeNode) -> None:
+    seen = has_arrived(node, 124)
+    node.facts({"peer/local/outgoing/web1": "gone"})
+    with fake_qemu(node, paused) as fake, node.started("kc-migrate", "--direct", "web1"):
+        until(lambda: seen.exists() and len(seen.read_text().splitlines()) > 1)
+        assert all(mark.exists() for mark in marks(node)) and not fake.was_asked("cont")
+
+
 def test_guest_does_not_resume_on_a_copy_whose_marker_cannot_be_removed(node: FakeNode) -> None:
     has_arrived(node)
     marks(node)[0].unlink()

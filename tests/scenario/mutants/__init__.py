@@ -421,10 +421,10 @@ MUTANTS = [
     Mutant("32-a-start-beside-an-unread-copy", "after a boot, any promise to yield starts a guest", {
         "cluster.decide.unmet.may_lack_writes": NO}),
     Mutant("32-own-writes-are-not-read", "after a boot, the identifiers do not show the newer copy", {
-        "cluster.decide.identifiers.standing": answers(lambda found, _: min(found, Standing.WAS_PRIMARY))}),
+        "cluster.decide.identifiers.standing": answers(lambda found, *_: min(found, Standing.WAS_PRIMARY))}),
     Mutant("32-a-mirror-has-every-flush", "after a power cut, a guest boots on the copy that was secondary", {
         "cluster.decide.identifiers.standing": hears(
-            lambda volumes: ([volume._replace(was_primary=False) for volume in volumes],))}),
+            lambda volumes, *_: ([volume._replace(was_primary=False) for volume in volumes],))}),
     Mutant("32-only-the-marker-tells", "a node that could not set `ahead` reports nothing", {
         "cluster.decide.unmet.has_written_alone": NO}),
     Mutant("99-a-stop-awaits-no-flush", "a disk is demoted while the peer's cache has its last writes", {

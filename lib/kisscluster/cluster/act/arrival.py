@@ -19,8 +19,9 @@ def begin(call: Call, name: str) -> None:
 def finish(call: Call, name: str, disks: list[str]) -> None:
     """Store the sender's last writes, and let it demote its disk. `disks`: those below DRBD, which may be frozen."""
     if disks and (ended := call.runner.do("sync", *disks, timeout=DONE_TIMEOUT)).status:
-        # The guest's memory is only here, and it can run on the peer's copy
         call.warn(f"{name}: its disk on this node could not be flushed: {ended.message}")
+        if ended.timed_out:  # the caller tries again. After an error the guest can run on the peer's copy
+            return
     if not call.remove(call.state, Var.ARRIVING / name):
         call.state.make_durable(Var.ARRIVING / name)
     call.remove(call.run, Run.UNFLUSHED / name)

@@ -8,7 +8,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.act import cut_resync, drbd, markers
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.missing_disk import awaits_disk
@@ -78,7 +78,7 @@ def must_disconnect(vm: VmFacts) -> bool:
 def read_copy(call: Call, local: LocalNode, vm: VmFacts) -> None:
     """Call this before the disk is attached: both nodes act on the markers as soon as they see a disk."""
     volumes = drbd.identifiers(call.runner, vm.name)
-    call.write(local.run, Run.UNMET / vm.name, standing(volumes))
+    call.write(local.run, Run.UNMET / vm.name, standing(volumes, local.state.has(Var.ARRIVING / vm.name)))
     if vm.me.ahead and vm.me.drbd is None and never_wrote_alone(volumes):
         # power failed between the marker and the first write: the peer must not think that it was overtaken
         call.log(f"{vm.name}: no write followed the marker ahead: removing it")

@@ -40,7 +40,9 @@ def never_wrote_alone(volumes: list[Volume]) -> bool:
     return not (has_diverged(volumes) or any(volume.outdated for volume in volumes))
 
 
-def standing(volumes: list[Volume]) -> Standing:
+def standing(volumes: list[Volume], is_arriving: bool = False) -> Standing:
+    """`is_arriving`: the copy was primary only to receive a migration."""
     if has_diverged(volumes):
         return Standing.WROTE_ALONE
-    return Standing.WAS_PRIMARY if any(volume.was_primary for volume in volumes) else Standing.MIRROR
+    was_primary = not is_arriving and any(volume.was_primary for volume in volumes)
+    return Standing.WAS_PRIMARY if was_primary else Standing.MIRROR

@@ -124,7 +124,10 @@ def look(local: LocalNode) -> Overview:
     names = config.me.name, config.peer.name
     for name, both in unready.items():
         found += readiness.describe_unready(name, definition(local, name), names, *both, deleted.get(name, ""))
-    found += of_nodes(local, node) + find_halted(local, node) + find_inner_ping(local, vms)
+    stuck = migrations.find_stuck_handovers(local, node)  # the sender's QEMU then seems to hang
+    paused = {item.about for item in stuck}
+    found += of_nodes(local, node) + [item for item in find_halted(local, node) if item.about not in paused]
+    found += stuck + find_inner_ping(local, vms)
 
     seen = Overview(
         node=node,

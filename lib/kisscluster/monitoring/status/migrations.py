@@ -1,17 +1,21 @@
 """What kc-status shows of running migrations, on both nodes."""
 
+from itertools import permutations
 from typing import TYPE_CHECKING
 
-from kisscluster.base.node_names import PEER
+from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration.protocol import LEFT
 from kisscluster.cluster.decide.migration.stages import UNDER_WAY
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
     from kisscluster.cluster.decide.migration.pace import Progress
+
+MAX_HANDOVER = 20.0  # seconds for which a guest may be paused between the nodes until this is reported
 
 
 def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | None":
@@ -43,3 +47,20 @@ def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]
     if progress is None or progress.slowed <= MAX_SLOWED:
         return []
     return [problem("slowed:migration", vm.name, "" if vm.me.outgoing else PEER)]
+
+
+def find_stuck_handovers(local: LocalNode, node: NodeFacts) -> list[Problem]:
+    """Each node reads this from the files of both: the one that is stuck may run no check any more."""
+    run, found = local.run, []
+    sides = {Whose.MINE: ME, Whose.PEERS: PEER}
+    for sender, receiver in permutations(sides) if node.alive else ():
+        for name in run.names(Run.INCOMING.at(receiver)):
+            report = Run.OUTGOING.at(sender) / name
+            is_late = run.read(report) == LEFT and (run.age(report) or 0.0) >= MAX_HANDOVER
+            if not is_late or run.has(Run.RUNNING.at(receiver) / name):
+                continue
+            if run.has(Run.UNFLUSHED.at(receiver) / name):
+                found.append(problem("halted:unflushed", name, node=sides[receiver]))
+            else:
+                found.append(problem("halted:unreleased", name, node=sides[sender]))
+    return found

@@ -86,7 +86,8 @@ class Facts(NamedTuple):
 def next_step(state: State, facts: Facts, seconds: float) -> State:
     """`seconds`: for how long the phase has lasted."""
     is_finishing = facts.guest == FINISHING and seconds < DONE_TIMEOUT
-    is_sent = facts.guest == FINISHED and seconds < DONE_TIMEOUT
+    # A receiver that is not heard may never report its flush
+    is_sent = facts.guest == FINISHED and (facts.vm.peer.unflushed or seconds < DONE_TIMEOUT)
     match state.phase:
         case Phase.TAKING_BACK | Phase.RELEASING if is_finishing:
             return state._replace(step=Step.WAIT)

@@ -38,7 +38,8 @@ def test_each_phase_of_the_sender_ends_in_time_and_never_returns(facts, reason):
     assert {*SECONDS, Phase.ENDED} == set(Phase)
     for state in states(reason):
         assert next_step(state, facts, 0).phase.value >= state.phase.value
-        assert next_step(state, facts, SECONDS[state.phase] + 0.1).phase.value > state.phase.value
+        if not (state.phase is Phase.RELEASING and facts.vm.connected and facts.vm.peer.unflushed):
+            assert next_step(state, facts, SECONDS[state.phase] + 0.1).phase.value > state.phase.value
 
 
 @pytest.mark.parametrize("phase", [Phase.WAITING, Phase.SENDING])
@@ -75,3 +76,10 @@ def test_failed_transfer_does_not_blame_the_guest_while_the_peer_is_silent():
 def test_sender_releases_a_connected_disk_only_after_the_receivers_flush(node, disk, unflushed, step):
     facts = Facts(node, f.vm(disk, f.copy(unflushed=unflushed), outgoing="gone"), guest="postmigrate")
     assert next_step(State(Step.REPORT, Phase.RELEASING), facts, 1).step is step
+
+
+@pytest.mark.parametrize(("node", "unflushed", "step"), [
+    (f.node(), True, Step.WAIT), (f.node(f.SILENT), False, Step.RELEASE)])
+def test_sender_waits_without_a_limit_only_for_a_receiver_that_reports_its_flush(node, unflushed, step):
+    facts = Facts(node, f.vm(BOTH_PRIMARY, f.copy(unflushed=unflushed), outgoing="gone"), guest="postmigrate")
+    assert next_step(State(Step.WAIT, Phase.RELEASING), facts, 3600).step is step

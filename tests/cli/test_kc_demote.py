@@ -80,8 +80,9 @@ def test_demote_outside_a_shutdown_keeps_reporting_the_guest_as_running(node: Fa
 
 
 @pytest.mark.parametrize(("previous", "is_ahead"), [("0", False), ("A1", True)])
-def test_shutdown_marks_a_frozen_disk_as_ahead_if_drbd_has_confirmed_its_writes(node, previous, is_ahead) -> None:
-    node.facts({"local/leaving": ""})
+@pytest.mark.parametrize("leaving", ["", None], ids=["in a shutdown", "otherwise"])
+def test_frozen_disk_is_marked_as_ahead_if_drbd_has_confirmed_its_writes(node, leaving, previous, is_ahead) -> None:
+    node.facts({"local/leaving": leaving})
     node.drbd("web1", "WFConnection Primary/Unknown UpToDate/DUnknown s")
     node.answer("drbdadm", "get-gi", f"echo B1:{previous}:0:0:1:1:1:0:0:0:0")
     assert node.call("kc-demote", "web1").returncode == 0

@@ -12,6 +12,7 @@ from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.markers import drop_ahead, set_ahead
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.decide.sync_marks import is_newer, is_replaced, may_lack_ahead
@@ -31,12 +32,12 @@ def is_orphan(call: Call) -> bool:
     return orphan(decide(node), node, facts)
 
 
-def mark_failed_disks(call: Call, name: str) -> None:
+def mark_failed_disks(call: Call, name: str, disks: dict[str, Drbd]) -> None:
     """kc-failover has ended before a shutdown stops the guests. A disk may fail meanwhile, on either node."""
     with suppress(Failure, OSError):  # the disk must become secondary all the same
         local = load_node(call)
         unmarked = set(vm_names(local.config)).difference(local.state.names(Var.AHEAD))
-        for other, disk in kernel.read().items():
+        for other, disk in disks.items():
             if other == name and is_replaced(disk):
                 drop_ahead(call, local, name)
             is_in_doubt = other in unmarked and may_lack_ahead(disk, call.run.has(Run.YIELDS / other))
@@ -52,8 +53,11 @@ def work(call: Call) -> int:
             call.refuse(f"{name}: not demoted: its disk is not an unused primary")
             call.answer(vm=name, demoted=False)
             return Exit.NO
+        disks = kernel.read()
         if call.run.has(Run.LEAVING):
-            mark_failed_disks(call, name)
+            mark_failed_disks(call, name, disks)
+        elif name in disks and disks[name].waiting:  # a call of a peer that did not listen first confirms its writes
+            mark_failed_disks(call, name, {name: disks[name]})
         ended = demote(call, name, end)
         is_down = ended.status == drbd.NOT_UP and name not in kernel.read()
         if ended.status and not is_down:

@@ -165,7 +165,7 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
 def keeps_trying(local: LocalNode, vm: Vm) -> bool:
     """A node with a full /run knows nothing of its peer. But DRBD shows that the peer has a good copy."""
     node, facts = facts_of(local, vm)
-    peer_could_start_it = node.stale and facts.me.same
+    peer_could_start_it = node.stale and facts.me.same and not node.maintenance
     return not peer_could_start_it and still_awaits_guest(local, vm)
 
 

@@ -7,6 +7,7 @@ from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import LEFT
 from kisscluster.cluster.decide.migration.stages import UNDER_WAY
@@ -61,6 +62,6 @@ def find_stuck_handovers(local: LocalNode, node: NodeFacts) -> list[Problem]:
                 continue
             if run.has(Run.UNFLUSHED.at(receiver) / name):
                 found.append(problem("halted:unflushed", name, node=sides[receiver]))
-            else:
+            elif (disk := Drbd.parse(run.read(Run.DRBD.at(sender) / name))) and disk.primary:
                 found.append(problem("halted:unreleased", name, node=sides[sender]))
     return found

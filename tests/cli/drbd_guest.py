@@ -69,7 +69,8 @@ class DrbdGuest(Guest):
         snapshot_control.ask(f"{self.node.run}/snapshot/.web1", snapshot_control.SEAL)
         options = Namespace(run_dir=str(self.node.run), config="", dry_run=False, verbose=False, timeout=60.0)
         devices = {number: str(disk) for number, disk in enumerate(self.disks)}
-        write_back(Call("kc-rollback", options), "web1", f"{folder or self.node.lib}/web1.snapshot", devices)
+        folder = folder or self.node.lib / "scratch"
+        write_back(Call("kc-rollback", options), "web1", f"{folder}/web1.snapshot", devices)
 
     def set_written(self, size: int) -> None:
         """Set DRBD's counter of written data."""

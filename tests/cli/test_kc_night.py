@@ -44,6 +44,21 @@ def test_kc_night_compares_the_two_copies_of_a_guests_disks_every_three_weeks(ni
     assert night.run() == [] and night.proven.read_text() == "prove web1\nprove web3\ncompare web3\n"
 
 
+def test_boot_test_that_does_not_fit_is_retried_after_a_week_and_kc_status_shows_it(night: Night) -> None:
+    why = "/var/lib/kisscluster/scratch has 9000 MiB free, but the boot test needs 90000"
+    night.record("prove", "web1", 30 * DAY, "in 30 s")
+    night.record("prove.failed", "web1", 6 * DAY, f"not proven: {why}")
+    night.record("prove.failed", "web3", 2 * HOUR, "not proven: guests start or move")
+    night.run()
+    assert "prove web1" not in night.proven.read_text() and "prove web3" in night.proven.read_text()
+    assert f"web1: its backup gets no boot test: {why}" in night.node.call("kc-status").stdout
+    night.record("prove.failed", "web1", 8 * DAY, f"not proven: {why}")
+    night.run()
+    assert "prove web1" in night.proven.read_text()
+    night.record("prove", "web1", 0, "in 30 s")
+    assert "[unbootable]" not in night.node.call("kc-status").stdout
+
+
 def test_failed_disk_comparison_is_not_retried_until_the_next_night(night: Night) -> None:
     night.record("compare", "web3", DAY, "the same")
     night.record("compare.failed", "web1", HOUR / 2, "ssh node2: refused")

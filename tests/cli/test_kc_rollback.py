@@ -57,7 +57,7 @@ def test_rollback_requires_the_yes_option_and_restores_the_disks_as_they_were_at
     done = node.call("kc-rollback", "web1", "--yes")
     assert done.returncode == 0 and "mib=5" in done.stdout, done.stderr
     assert [disk.read_bytes() for disk in guest.disks] == before
-    assert not (node.lib / "web1.snapshot").exists() and not (node.lib / "snapshot/web1").exists()
+    assert not (node.lib / "scratch/web1.snapshot").exists() and not (node.lib / "snapshot/web1").exists()
     assert "kc-vm@web1" in node.call("kc-failover", "-n").stdout
 
 
@@ -118,7 +118,7 @@ def test_killed_rollback_keeps_the_guest_down_and_can_be_repeated(
     guest.io(0, "write -P 2 1M 60M")
     line, environment = node.argv("kc-rollback", "web1", "--yes"), node.environment()
     with node.beating(), subprocess.Popen(line, env=environment, stderr=subprocess.PIPE, text=True) as process:
-        until(lambda: (node.lib / "web1.snapshot").exists())
+        until(lambda: (node.lib / "scratch/web1.snapshot").exists())
         process.send_signal(number)
         err = process.communicate(timeout=60)[1]
     if number == signal.SIGINT:

@@ -34,11 +34,11 @@ MARK = "only-for-root"
 KINDS = {
     "DRBD's resources": r"reads text /etc/drbd\.d/\w+\.res",
     "settings": r"reads text /etc/kisscluster/(kisscluster\.conf|vm/.*|notify\.d/.*|definitions/.*\.yml)",
-    "status": r"reads text /(run|var/lib)/kisscluster/(?!vm/|console/|box/|screen/|definitions\.git/).*",
+    "status": r"reads text /(run|var/lib)/kisscluster/(?!vm/|console/|box/|screen/|scratch/|definitions\.git/).*",
     "migration to node2": r"connects 10\.0\.0\.2:160\d\d",
     "ssh of node2's storage": r"connects 10\.0\.0\.2:22",
     "ssh": r"connects [\d.]+:22",
-    "its disks": r"writes ({disks}|/var/tmp/{own}\.[^/]+/.*)",
+    "its disks": r"writes ({disks}|/var/lib/kisscluster/scratch/{own}\.[^/]+/.*)",
     "its folder": r"(connects|writes) /run/kisscluster/({folder}|console)/.*",
 }
 # Files of Debian, and of the imitation of DRBD

@@ -26,6 +26,9 @@ CALLS = sorted({(command, name) for outputs in (SCENES, PROMISED["outputs"])
 # 26c90a7 and all from 0.2 on read these files the other way: a fence command must succeed, unless a limit is set
 CONTRADICTED = {f"f08fbe7: configuration {sample}: fence_timeout: was 30.0, is None"
                 for sample in ("highest", "lowest", "plain")}
+# debian/NEWS gives the upgrade step for these
+ANNOUNCED = {f"options: {command}: --scratch: was {old!r}, is ''" for command, old in
+             {"kc-backup": "/var/tmp", "kc-prove": "/var/tmp", "kc-restore": "/var/tmp", "kc-snapshot": None}.items()}
 # These lists may only shrink. All others may only grow.
 DEMANDS = {"needs", "complaints"}
 
@@ -54,7 +57,7 @@ def lost(old: Any, new: Any, where: str) -> Iterator[str]:
 def test_interface_of_the_last_release_is_still_there(part: str) -> None:
     find = offer.interface().get(part)
     assert find, f"{part} is gone"
-    missed = list(lost(PROMISED["parts"][part], find(), part))
+    missed = [line for line in lost(PROMISED["parts"][part], find(), part) if line not in ANNOUNCED]
     assert not missed, "\n".join(missed)
 
 

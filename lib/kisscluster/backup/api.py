@@ -12,6 +12,7 @@ from kisscluster.backup.nightly.jobs import (
     UNTESTED,
     backed_up,
     find_overdue,
+    find_too_large,
     find_unproven,
     find_unsaved_pair,
     never_booted,
@@ -26,7 +27,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 __all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED", "ambiguous_settings"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
-__all__ += ["find_unrestored", "store_pair_id"]
+__all__ += ["find_too_large", "find_unrestored", "store_pair_id"]
 
 
 def find_unrestored(local: LocalNode) -> list[Problem]:

@@ -31,6 +31,7 @@ class DiskCopy(LiveGuest):
     pace = Pace(0.0, 0.0)
     next_check = 0.0
     stop = NONE  # the stop mark of a stopped guest
+    scratch = ""  # the folder for what the guest overwrites; a stopped guest needs none
 
     @cached_property
     def nightly_bytes(self) -> int:
@@ -53,10 +54,9 @@ class DiskCopy(LiveGuest):
 
     def capture(self) -> tuple[list[Disk], dict[int, bytes], bool]:
         """Fix the instant of the backup. Return the disks, the extra volumes, and whether the guest was frozen."""
-        scratch = self.call.options.scratch
 
         def attach(guest: PausedGuest, disks: list[Disk]) -> None:
-            block_filters.attach_backup(guest, chosen(self.vm, disks), scratch)
+            block_filters.attach_backup(guest, chosen(self.vm, disks), self.scratch)
 
         every, frozen = self.begin(attach, thaw.COPYING)
         return every, read_extra_volumes(self.vm), frozen
@@ -75,11 +75,11 @@ class DiskCopy(LiveGuest):
                 receiver.wait(POLL_INTERVAL)
                 done, ended, error = self.poll(disk)
                 self.call.progress(f"{self.vm.name}: copying", before + done, total)
-                if folder := nearly_full(self.local.state.root, target.where, self.call.options.scratch):
+                if folder := nearly_full(self.local.state.root, target.where, self.scratch):
                     raise Failure(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
-                raise Failure(Exit.UNAVAILABLE, explain_lost(self.call.options.scratch) if error == LOST else here)
+                raise Failure(Exit.UNAVAILABLE, explain_lost(self.scratch) if error == LOST else here)
             self.call.progress(f"{self.vm.name}: completing the copy of disk {disk.number}")
             receiver.finish(self.check_abort)
             with self.qmp() as qmp:

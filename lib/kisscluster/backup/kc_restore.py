@@ -5,6 +5,7 @@ import argparse
 from kisscluster.backup.pair.find_pair import awaited_member
 from kisscluster.backup.pair.restore_all import restore_all
 from kisscluster.backup.restore import START_TIMEOUT, Restore, restore, start
+from kisscluster.backup.scratch_folder import scratch_option
 from kisscluster.backup.store.find_backup import find_backup
 from kisscluster.backup.store.listing import list_backups
 from kisscluster.base.cli import Call, Command
@@ -21,8 +22,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     which.add_argument("--all", action="store_true", help="bring back all guests of a lost pair; BACKUP: its store")
     which.add_argument("--as", dest="name", metavar="NAME", help="restore as a new guest, and leave it stopped")
     parser.add_argument("--yes", action="store_true", help="do not ask")
-    scratch = "folder for unpacking the qcow2 images of an archive (default /var/tmp)"
-    parser.add_argument("--scratch", default="/var/tmp", metavar="FOLDER", help=scratch)
+    scratch_option(parser, "unpacking the qcow2 images of an archive")
 
 
 def work(call: Call) -> int:

@@ -83,6 +83,8 @@ LVM_RULES = 'begin your global_filter with "r|^/dev/drbd|", "r|^/dev/block/147:|
 NO_DRBD = "the kernel {what} has {found}, and guests need 8.4"
 TOO_SMALL = "{node} cannot hold all guests: they need {need} MiB, it has {has} for them"
 HANGS = "{node}'s disk {disks} hangs; waiting guests: {guests}; "
+SCRATCH = "/var/lib/kisscluster/scratch"
+NO_JOBS = "this node refuses backups, boot tests and snapshots: its guests are encrypted, but "
 MISSING, NO_FENCE = "it needs {path}, which is not there", "{node}'s fence command would fail: "
 POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
 RELOAD_NM = " > /etc/NetworkManager/conf.d/kisscluster-{what}.conf && systemctl reload NetworkManager"
@@ -246,6 +248,18 @@ ALARMS = {
     "bond:degraded": Row(WARNING, "a bond or bridge of this node has no signal on {cards}", "ip -brief link",
         "another card still works; check the cable and its switch port", "bond", topic=LOCAL, stops_upgrade=False),
     "space:low": Row(WARNING, "{what} is nearly full", *FULL, topic=LOCAL),
+    "scratch:plain": Row(WARNING, NO_JOBS + f"{SCRATCH} is not",
+        "lvcreate -y -L 20G -n kc_scratch {what} && mkfs.ext4 -q -m 0 /dev/{what}/kc_scratch"
+        f" && sed -i /kc_scratch/d /etc/fstab && echo /dev/{{what}}/kc_scratch {SCRATCH} ext4"
+        " nofail,x-systemd.wanted-by=$(systemd-escape -p /dev/{what}/kc_scratch).device >> /etc/fstab"
+        f" && systemctl daemon-reload && mount -m {SCRATCH}",
+        "the command gives that folder an encrypted volume: for its size, see /usr/share/doc/kisscluster/encryption.md",
+        "scratch", topic=LOCAL, stops_upgrade=False),
+    "scratch:unmounted": Row(WARNING, NO_JOBS + "its volume for {what} is not mounted", "mount -m {what}",
+        "if that fails, see /usr/share/doc/kisscluster/encryption.md", "unmounted", stops_upgrade=False),
+    "swap:plain": Row(WARNING, "this node's guests are encrypted, but their memory can be swapped to {what}, which is "
+        "not", "swapoff {what}", "that lasts until the next boot: to encrypt the swap, see "
+        "/usr/share/doc/kisscluster/encryption.md", "swap", topic=LOCAL, stops_upgrade=False),
     "raid:degraded": Row(WARNING, "a software RAID is degraded: {arrays}",
         "cat /proc/mdstat; mdadm --detail /dev/{what}", "replace the failed disk, and add the new one with mdadm --add",
         "raid", topic=LOCAL),
@@ -517,6 +531,8 @@ ALARMS = {
         "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup", topic=Topic(weekly=True)),
     "unbootable:unread": Row(WARNING, "its backup takes too long to read between two backups, so it is not checked",
         "kc-prove {vm}", "when typed by hand, kc-prove takes as long as it needs"),
+    "unbootable:room": Row(WARNING, "its backup gets no boot test: {reason}", "kc-prove {vm}",
+        "make room in that folder, and the command tests it", stops_upgrade=False),
     "unbootable:newest": Row(WARNING, "it does not boot from its newest backup any more: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check what has changed in the guest; the command tests a new backup"),
 }

@@ -276,6 +276,7 @@ class Var:
     STORE_MOUNTS = VarFile("store-mounts").by("mounts")  # like fstab(5): the mounts on which a store has been
     SNAPSHOT = VarFolder("snapshot").by("kc_snapshot snapshot_service", durable=True)  # its time, state and folder
     SCREEN = VarFolder("screen").by("boot_screens")
+    SCRATCH = VarFolder("scratch").by("scratch_folder")  # guests' data while a job needs them; may be a mount point
 
     # The lack of memory that an earlier upgrade from 0.3 or older has found. Nothing creates these files any more.
     ACCEPTED_GUESTS = VarFolder("overcommit/guests")  # MiB and processors

@@ -40,6 +40,7 @@ DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
 UNTESTED = "not tested yet"  # a value of `unproven` in kc-status --json
+NO_ROOM = "MiB free, but the boot test needs"  # in the stored failure of kc-prove
 DAYS = 4  # how far a job looks back
 
 
@@ -101,11 +102,18 @@ def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
     found, long_ago = task(local, Past.PROVE, vm, at), clock.wall() - read_interval(local)
     turn = max(found.good, last_success(local, Past.PROVE_BAD, vm.name))
     wanted = (found.good or turn) < long_ago
-    if (cut := last_success(local, Past.PROVE_LONG, vm.name)) > turn:
+    if (cut := max(last_success(local, Past.PROVE_LONG, vm.name), moment(_lack_of_room(local, vm)))) > turn:
         turn, wanted = cut, cut < long_ago  # or it would fill the line every day
     if unreadable(local, vm):
         wanted = True  # every night, so that the alarm ends with the first good backup
     return found._replace(times=found.times if wanted else (), good=turn)
+
+
+def _lack_of_room(local: LocalNode, vm: Vm) -> job_history.Record | None:
+    """The last boot test's failure, if the scratch folder was too small for it."""
+    failed = job_history.read(local, Past.PROVE_FAILED, vm.name)
+    ran = max(last_success(local, kind, vm.name) for kind in (Past.PROVE, Past.PROVE_BAD))
+    return failed if failed and NO_ROOM in failed.text and moment(failed) > ran else None
 
 
 def _comparison(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
@@ -190,6 +198,15 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     if good and bad and fails_now:
         out.append(problem("unbootable:newest", vm.name, there, reason=bad.text))
     return out
+
+
+def find_too_large(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> list[Problem]:
+    """Only a remark: the backup is still read, and a site may have no room for its largest guest."""
+    failed = _lack_of_room(local, conf)
+    if not (failed and local.config.prove_every and backed_up(local, conf)):
+        return []
+    there = PEER if running_where(node, vm) == "peer" else ""
+    return [problem("unbootable:room", vm.name, there, reason=failed.text.removeprefix("not proven: "))]
 
 
 def never_booted(local: LocalNode, vm: Vm) -> str:

@@ -6,6 +6,7 @@ import shlex
 import shutil
 
 from kisscluster.backup.live_guest import LiveGuest
+from kisscluster.backup.scratch_folder import scratch_option, usable_folder
 from kisscluster.backup.snapshot import snapshot_service
 from kisscluster.base import clock, journal
 from kisscluster.base.cleanup import Undo
@@ -39,8 +40,7 @@ DONE, STARTED = "d", "s"  # steps for Undo; DONE needs no cleanup
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     vm_argument(parser)
-    where = "folder for the data that the guest overwrites from now on (default /var/lib/kisscluster)"
-    parser.add_argument("--scratch", metavar="FOLDER", help=where)
+    scratch_option(parser, "the data that the guest overwrites from now on")
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--delete", action="store_true", help="delete the snapshot")
     unit_option(how, "--direct")
@@ -78,11 +78,15 @@ class Snapshot(LiveGuest):
         return frozen
 
 
-def make(call: Call, local: LocalNode, vm: Vm) -> int:
-    folder = os.path.abspath(call.options.scratch or call.state.root)
+def check_path(folder: str) -> None:
     longest_state = SnapshotState(int(clock.wall()), SEALED, folder)
     if not os.path.isdir(folder) or SnapshotState.parse(str(longest_state)) != longest_state:
         raise Failure(Exit.USAGE, f"--scratch {folder}: expected an existing folder with a short ASCII path")
+
+
+def make(call: Call, local: LocalNode, vm: Vm) -> int:
+    if call.options.scratch:
+        check_path(os.path.abspath(call.options.scratch))
     guest = Snapshot(call, local, vm)
     with socket_of(call, "qmp"), guest.qmp() as qmp:  # fails unless the guest runs here
         block_filters.disks(qmp)
@@ -90,6 +94,7 @@ def make(call: Call, local: LocalNode, vm: Vm) -> int:
     if old and old.phase in (ACTIVE, SEALED):
         when = clock.format_time(old.since)
         raise Failure(Exit.NO, f"{vm.name} has a snapshot of {when}: kc-snapshot --delete {vm.name}")
+    folder = os.path.abspath(usable_folder(call.options.scratch))
     if not call.runner.announce(f"systemctl start {unit('snapshot', vm.name)}"):
         return Exit.OK
     fail_by_signals()

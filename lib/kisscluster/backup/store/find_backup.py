@@ -14,6 +14,7 @@ from typing import NamedTuple
 from kisscluster.backup.catalogue import newest_of_each_pair
 from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.nightly import last_backup
+from kisscluster.backup.scratch_folder import Unprotected
 from kisscluster.backup.store import reader, saved_definition
 from kisscluster.backup.store.contents import (
     Contents,
@@ -58,7 +59,8 @@ def is_unreadable(failure: Failure | OSError) -> bool:
     """Whether a failure to read a backup lies with the backup or its store, and not with this moment or this node."""
     if isinstance(failure, OSError):
         return failure.errno != errno.ENOSPC
-    return failure.status not in (Exit.AGAIN, Exit.USAGE) and not isinstance(failure, Signalled | NoRoom)
+    not_its_fault = Signalled | NoRoom | Unprotected
+    return failure.status not in (Exit.AGAIN, Exit.USAGE) and not isinstance(failure, not_its_fault)
 
 
 @contextmanager

@@ -83,7 +83,7 @@ class Store(ABC):
 
     @abstractmethod
     def source(self, name: str, scratch: str, vm: str) -> Source:
-        """Open a backup of that guest. `scratch`: the folder for images that have to be unpacked."""
+        """Open a backup of that guest. `scratch`: the value of --scratch, for images that have to be unpacked."""
 
     @abstractmethod
     def remove(self, names: Sequence[str], deleted: Callable[[str], object]) -> bool:

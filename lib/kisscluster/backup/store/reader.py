@@ -13,10 +13,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from typing import IO, NamedTuple
 
+from kisscluster.backup.scratch_folder import usable_folder
 from kisscluster.backup.store import checksums
 from kisscluster.backup.store.disk_image import Image, Progress
 from kisscluster.backup.store.untrusted import BadFile, Directory, NoRoom, members, open_file
-from kisscluster.backup.store.write_image import copy_to_disk, zero_range
+from kisscluster.backup.store.write_image import BLOCK, ZEROES, copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, PAIR_FILES, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
@@ -51,6 +52,7 @@ class Source(ABC):
     """A backup. `vm`: the guest that its name promises; `images`: those that are available as files."""
 
     checks_itself = False  # the program that delivers it notices all damage
+    is_archive = False  # its images become files only in the scratch folder
 
     def __init__(self, name: str, vm: str) -> None:
         self.name, self.vm = name, vm
@@ -58,6 +60,8 @@ class Source(ABC):
         self.images: dict[int, Image] = {}
         self.opened = ExitStack()
         self.may_be_edited = False  # accept a disk image that was changed after the backup
+        self.may_unpack = True  # False: only check an archive's images, whatever their format
+        self.data_size = 0  # the bytes that the images would take that were read, but not unpacked
         self.promises_checksums = False
         self.sums: dict[str, str] = {}  # of the files that were read, by name
         self.warnings: list[str] = []
@@ -196,8 +200,9 @@ class Folder(Source):
 
 
 class Archive(Source):
-    """A tar archive that `command` prints. `scratch`: the folder for images that have to be unpacked."""
+    """A tar archive that `command` prints. `scratch`: the value of --scratch, for images that have to be unpacked."""
 
+    is_archive = True
     needs_sums = True  # the archive may have checksums
 
     def __init__(self, name: str, vm: str, command: list[str], scratch: str, ending: str = "") -> None:
@@ -269,17 +274,21 @@ class Archive(Source):
                 self._check_size(name, size, MAX_FOREIGN_SIZE)
             elif volume in sizes:
                 raise BadFile(f"{self.name}/{name}: expected one image of each disk")
-            elif kind == RAW and name not in SMALL and not unpack:
-                self._check_size(name, size, limits[volume])
-                with self._summed(name, stream) as data:
-                    _skip(data, _with_offset(sum(sizes.values()), progress))
-                sizes[volume] = size
             else:
                 self._check_size(name, size, limits[volume] if kind == RAW else max_file_size(limits[volume]))
-                with self._summed(name, stream) as data:
-                    file = self._save(name, size, data, _with_offset(sum(sizes.values()), progress))
-                self._add_image(file, name, limits)
-                sizes[volume] = self.images[volume].size
+                sizes[volume] = read_image(name, size, stream)
+
+        def read_image(name: str, size: int, stream: IO[bytes]) -> int:
+            volume, kind = volume_of(name)
+            needs_file = unpack or kind != RAW or name in SMALL
+            advance = _with_offset(sum(sizes.values()), progress)
+            with self._summed(name, stream) as data:
+                if not (needs_file and self.may_unpack):
+                    self.data_size += _skip(data, advance)
+                    return size
+                file = self._save(name, size, data, advance)
+            self._add_image(file, name, limits)
+            return self.images[volume].size
 
         self._visit(visit)
         self._verify(texts.get(checksums.FILE), present)
@@ -298,13 +307,13 @@ class Archive(Source):
 
     def _save(self, name: str, size: int, stream: IO[bytes], progress: Progress) -> IO[bytes]:
         if not self.unpacked:
-            self.unpacked = own_folder(self.scratch)
+            self.unpacked = own_folder(usable_folder(self.scratch))
             self.opened.callback(shutil.rmtree, self.unpacked, ignore_errors=True)
 
         def saved(done: int) -> None:
             if not leaves_room(os.statvfs(self.unpacked)):
                 why = f"{name} takes up to {size >> 20} MiB: expected a folder with more space"
-                raise NoRoom(Exit.UNAVAILABLE, f"--scratch {self.scratch}: {why}")
+                raise NoRoom(Exit.UNAVAILABLE, f"--scratch {os.path.dirname(self.unpacked)}: {why}")
             progress(done)
 
         with open(f"{self.unpacked}/{name}", "xb") as file:
@@ -375,11 +384,15 @@ def _modified(file: IO[bytes]) -> int:
     return os.fstat(file.fileno()).st_mtime_ns
 
 
-def _skip(stream: IO[bytes], progress: Progress) -> None:
-    done = 0
-    while block := stream.read(1 << 20):
+def _skip(stream: IO[bytes], progress: Progress) -> int:
+    """Read it to its end. Return the bytes that copy_to_disk() would write."""
+    done = data_size = 0
+    while block := stream.read(BLOCK):
         done += len(block)
+        if block != ZEROES[: len(block)]:
+            data_size += len(block)
         progress(done)
+    return data_size
 
 
 def _with_offset(before: int, progress: Progress) -> Progress:

@@ -3,6 +3,7 @@
 import argparse
 import os
 import shlex
+import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
@@ -11,11 +12,13 @@ from os.path import basename
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
+    NO_ROOM,
     read_interval,
     unreadable,
 )
 from kisscluster.backup.nightly.schedule import MAX_DURATION
 from kisscluster.backup.restore_fit import missing
+from kisscluster.backup.scratch_folder import scratch_option, usable_folder
 from kisscluster.backup.store import saved_definition
 from kisscluster.backup.store.disk_image import Progress
 from kisscluster.backup.store.find_backup import definition_of, find_backup, is_unreadable
@@ -52,8 +55,7 @@ MIN_FREE = 8 << 30  # bytes in the scratch folder
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("backup", metavar="VM", help="a guest, for its newest backup; or any backup, as for kc-restore")
-    scratch = "folder for the guest's writes and for unpacking an archive (default /var/tmp)"
-    parser.add_argument("--scratch", default="/var/tmp", metavar="FOLDER", help=scratch)
+    scratch_option(parser, "the guest's writes and for unpacking an archive")
 
 
 def machine(local: LocalNode, backup: Saved) -> Vm:
@@ -173,7 +175,7 @@ class Reading:
         with self.recording_failure() if expected else nullcontext():
             return find_backup(self.local, self.call.options.backup, self.call.options.scratch).source
 
-    def read(self, backup: Source, definition: Saved, progress: Progress, unpack: bool) -> str:
+    def read(self, backup: Source, definition: Saved, progress: Progress) -> str:
         """Return why a restore would refuse the backup, or ""."""
 
         def advance(done: int) -> None:
@@ -182,7 +184,7 @@ class Reading:
 
         try:
             with self.recording_failure():
-                found = backup.read(definition.max_sizes, advance, unpack)
+                found = backup.read(definition.max_sizes, advance, unpack=True)
                 if gone := missing(dict.fromkeys(definition.planned, 1), found.sizes):
                     raise BadFile(f"the backup lacks {', '.join(gone)}")
         except BadFile as refused:
@@ -190,8 +192,15 @@ class Reading:
         self.record("")
         return ""
 
-    def read_if_due(self, definition: Saved) -> str:
-        """For a guest that is too large for a boot test. The test is retried hourly, but the read is not."""
+    def read_only(self) -> tuple[str, int]:
+        """Read the backup, and write nothing. Also return the bytes that it would take in the scratch folder."""
+        with closing(self.find()) as backup:
+            definition, backup.may_unpack = definition_of(backup), False
+            why = self.read(backup, definition, lambda _: yield_to_guests(self.local, definition.vm))
+            return why, backup.data_size
+
+    def read_if_due(self) -> str:
+        """For a guest that is too large for a boot test. The test may be retried hourly, but the read is not."""
         if not self.own or self.call.dry:
             return ""
         read = last_success(self.local, Past.PROVE_READ, self.own.name)
@@ -199,19 +208,19 @@ class Reading:
             due = read < max(clock.wall() - MAX_DURATION, last_success(self.local, Past.BACKUP, self.own.name) + 1)
         else:
             due = read < clock.wall() - read_interval(self.local)
-        if not due:
-            return ""
-        with closing(self.find()) as backup:
-            return self.read(backup, definition_of(backup), lambda _: yield_to_guests(self.local, definition.vm), False)
+        return self.read_only()[0] if due else ""
 
 
-def check_resources(vm: Vm, scratch: str) -> None:
+def check_memory(vm: Vm) -> None:
     free, need = kernel.available_memory(), memory_limit(vm)
     if free < need:
         raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: it needs {need} MiB of memory, and {free} are free")
-    stat = os.statvfs(scratch)
-    if (free := stat.f_bavail * stat.f_frsize) < MIN_FREE:
-        why = f"{scratch} has {free >> 20} MiB free, but the boot test needs {MIN_FREE >> 20}"
+
+
+def check_room(vm: Vm, scratch: str, data_size: int = 0) -> None:
+    free, need = shutil.disk_usage(scratch).free, MIN_FREE + data_size
+    if free < need:
+        why = f"{scratch} has {free >> 20} {NO_ROOM} {-(-need >> 20)}"
         raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: {why}")
 
 
@@ -234,7 +243,7 @@ def work(call: Call) -> int:
                 return boot(test, reading, backup, definition)
             except NoRoom:
                 backup.close()  # frees what was unpacked
-                if why := reading.read_if_due(definition):
+                if why := reading.read_if_due():
                     return report(test, name_of(backup), 0, "", why)
                 raise
 
@@ -244,11 +253,12 @@ def name_of(backup: Source) -> str:
 
 
 def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) -> int:
-    call, vm, scratch = test.call, test.vm, test.call.options.scratch
+    call, vm, scratch = test.call, test.vm, usable_folder(test.call.options.scratch)
 
     def check_can_continue(_: int = 0) -> None:
         test.yield_to_guests()
-        check_resources(vm, scratch)
+        check_memory(vm)
+        check_room(vm, scratch)
 
     check_can_continue()
     if call.dry:
@@ -257,7 +267,12 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
         call.runner.announce(shlex.join([*sandbox.scope()[: -len(SHELL)], "sh", "-c", sandbox.script(Volumes(disks))]))
         return Exit.OK
     of = name_of(backup)
-    if why := reading.read(backup, definition, check_can_continue, unpack=True):
+    why = ""
+    if backup.is_archive and shutil.disk_usage(scratch).free < MIN_FREE + sum(definition.max_sizes.values()):
+        why, data_size = reading.read_only()  # zeroes take no room, and only reading shows how many there are
+        if not why:
+            check_room(vm, scratch, data_size)
+    if why := why or reading.read(backup, definition, check_can_continue):
         return report(test, of, 0, "", why)
     call.progress(f"{vm.name}: waiting for its backup to boot", limit=call.timeout)
     with Sandbox(call, vm, backup.images, scratch, definition.sizes) as sandbox:

@@ -7,7 +7,7 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.secret import heartbeat_digest, read_secret
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.observe import kernel, software_raid
+from kisscluster.cluster.observe import encryption, kernel, software_raid
 from kisscluster.cluster.observe.state_files import LocalNode
 
 REHEARSED = ("qemu", "fence")  # topics that kc-rehearse writes
@@ -23,6 +23,7 @@ def node_findings(local: LocalNode) -> dict[str, Finding]:
         "run": kernel.why_unwritable(local.run.root, nearly=True),
         "raid": software_raid.find_fault(),
     }
+    out |= encryption.find_leaks()
     if not unwritable:
         out["space"] = kernel.why_unwritable(local.state.root, nearly=True)
     try:

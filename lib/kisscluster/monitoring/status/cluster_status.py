@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kisscluster.backup.api import find_overdue, find_unproven, find_unrestored, find_unsaved_pair
+from kisscluster.backup.api import find_overdue, find_too_large, find_unproven, find_unrestored, find_unsaved_pair
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
@@ -189,6 +189,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         if row.snapshot:
             created = clock.format_time(row.snapshot.since)
             seen.remarks.extend(problems.void_snapshot(name, row.snapshot, created, facts.unfinished))
+        seen.remarks.extend(find_too_large(local, node, conf, facts))
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]
         seen.problems.extend(found)

@@ -32,7 +32,8 @@ def write_backup(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> N
 def test_kc_prove_boots_a_backup_and_leaves_nothing_behind(cluster: ContainerPair, tmp_path: Path) -> None:
     write_backup(cluster, "node1", tmp_path, "mail login: ")
     assert "booted=yes" in cluster.run("node1", f"kc-prove {FOLDER}", timeout=90).stdout
-    left = cluster.run("node1", "systemctl is-active kc-prove.scope; ls /run/kisscluster/box /var/lib/kisscluster/scratch", check=False)
+    folders = "/run/kisscluster/box /var/lib/kisscluster/scratch"
+    left = cluster.run("node1", f"systemctl is-active kc-prove.scope; ls {folders}", check=False)
     assert left.stdout.startswith("inactive\n") and "kc-prove." not in left.stdout
 
 

@@ -5,6 +5,8 @@ import os
 from contextlib import suppress
 
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import state_folder
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe import encryption
 
 
@@ -21,7 +23,7 @@ def usable_folder(typed: str) -> str:
     """Return the folder of --scratch, or else the node's own. Call it only once the job needs one: it may refuse."""
     if typed:
         return typed
-    folder = encryption.scratch_folder()
+    folder = f"{state_folder()}/{Var.SCRATCH}"
     if encryption.has_encrypted_guests() and not encryption.is_protected(folder):
         advice = "mount an encrypted volume there: see /usr/share/doc/kisscluster/encryption.md"
         raise Unprotected(Exit.CONFIG, f"this node has encrypted disks, but {folder} is not on one: {advice}")

@@ -7,16 +7,11 @@ import os
 import re
 
 from kisscluster.base.finding import Finding, finding
-from kisscluster.base.state import State, state_folder, system_path
-from kisscluster.base.state_names import Var
+from kisscluster.base.state import State, system_path
 from kisscluster.cluster.observe.kernel import text_of
 
 CRYPT = r"CRYPT-(?!INTEGRITY|VERITY|SUBDEV)"  # the UUID that cryptsetup gives a mapping; those three do not encrypt
 VOLUME = "kc_scratch"  # the logical volume of docs/encryption.md
-
-
-def scratch_folder() -> str:
-    return f"{state_folder()}/{Var.SCRATCH}"
 
 
 def _block() -> State:
@@ -87,7 +82,7 @@ def _volume_group(device: str) -> str:
     return found[1].replace("--", "-") if found else "vg0"
 
 
-def find_leaks() -> dict[str, Finding]:
+def find_leaks(scratch: str) -> dict[str, Finding]:
     """By topic. A locked node reports none: it has an alarm for its disks, and cannot mount the folder yet."""
     disk = next(filter(_is_encrypted, _attached_disks()), None)
     if disk is None:
@@ -95,10 +90,10 @@ def find_leaks() -> dict[str, Finding]:
     out = {}
     if areas := plain_swap():
         out["swap"] = finding("swap:plain", areas[0])
-    if not is_protected(folder := scratch_folder()):
+    if not is_protected(scratch):
         group = _volume_group(disk)
         if _is_encrypted_path(f"/dev/{group}/{VOLUME}"):
-            out["scratch"] = finding("scratch:unmounted", folder)
+            out["scratch"] = finding("scratch:unmounted", scratch)
         else:
             out["scratch"] = finding("scratch:plain", group)
     return out

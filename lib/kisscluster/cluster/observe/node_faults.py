@@ -6,7 +6,7 @@ from kisscluster.base import config as conf
 from kisscluster.base.exits import Failure
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.secret import heartbeat_digest, read_secret
-from kisscluster.base.state_names import Run
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.observe import encryption, kernel, software_raid
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -23,7 +23,7 @@ def node_findings(local: LocalNode) -> dict[str, Finding]:
         "run": kernel.why_unwritable(local.run.root, nearly=True),
         "raid": software_raid.find_fault(),
     }
-    out |= encryption.find_leaks()
+    out |= encryption.find_leaks(local.state.path(Var.SCRATCH))
     if not unwritable:
         out["space"] = kernel.why_unwritable(local.state.root, nearly=True)
     try:

@@ -15,12 +15,11 @@ FOLDER = "/nowhere/lib/scratch"
 @pytest.fixture
 def devices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> BlockDevices:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
-    monkeypatch.setenv("KC_STATE_DIR", "/nowhere/lib")
     return BlockDevices(tmp_path)
 
 
 def remedies() -> dict[str, tuple[str, str]]:
-    return {topic: (found.remedy, found.what) for topic, found in encryption.find_leaks().items()}
+    return {topic: (found.remedy, found.what) for topic, found in encryption.find_leaks(FOLDER).items()}
 
 
 def test_remedy_creates_the_volume_in_the_guests_group_and_then_only_mounts_it(devices: BlockDevices) -> None:

@@ -27,7 +27,7 @@ CALLS = sorted({(command, name) for outputs in (SCENES, PROMISED["outputs"])
 CONTRADICTED = {f"f08fbe7: configuration {sample}: fence_timeout: was 30.0, is None"
                 for sample in ("highest", "lowest", "plain")}
 # debian/NEWS gives the upgrade step for these
-ANNOUNCED = {f"options: {command}: --scratch: was {old!r}, is ''" for command, old in
+ANNOUNCED = {f"{command}: options: --scratch: was {old!r}, is ''" for command, old in
              {"kc-backup": "/var/tmp", "kc-prove": "/var/tmp", "kc-restore": "/var/tmp", "kc-snapshot": None}.items()}
 # These lists may only shrink. All others may only grow.
 DEMANDS = {"needs", "complaints"}

@@ -9,14 +9,19 @@ import tempfile
 RESERVE = 1 << 28  # bytes that stay free for the node's own files
 
 
-def own_folder(parent: str) -> str:
-    """Create a folder for this process in `parent`, and remove those of its dead predecessors."""
+def remove_leftovers(parent: str) -> None:
+    """Remove the folders of this program's dead predecessors."""
     program = os.path.basename(sys.argv[0])
     for name in os.listdir(parent):
         found = re.fullmatch(rf"{re.escape(program)}\.(\d+)(\..*)?", name)
         if found and not os.path.exists(f"/proc/{found[1]}"):
             shutil.rmtree(f"{parent}/{name}", ignore_errors=True)
-    return tempfile.mkdtemp(prefix=f"{program}.{os.getpid()}.", dir=parent)
+
+
+def own_folder(parent: str) -> str:
+    """Create a folder for this process in `parent`."""
+    remove_leftovers(parent)
+    return tempfile.mkdtemp(prefix=f"{os.path.basename(sys.argv[0])}.{os.getpid()}.", dir=parent)
 
 
 def leaves_room(found: os.statvfs_result, reserve: int = RESERVE, size: int = 0) -> bool:

@@ -54,6 +54,9 @@ def test_backup_that_cannot_fit_is_read_but_not_unpacked(backup: Backup, scratch
 
 
 def test_disk_that_is_larger_than_the_folder_is_tested_if_its_data_fit(backup: Backup, scratch: Path) -> None:
+    """The files of a killed test do not count."""
+    (scratch / "kc-prove.999999999").mkdir()
+    (scratch / "kc-prove.999999999/disk0.raw").write_bytes(os.urandom(6 * MIB))
     store_by_ssh(backup, bytes(10 * MIB) + os.urandom(4 * MIB))
     status, answer, err = backup.prove()
     assert status == 0 and "booted=yes" in answer, err

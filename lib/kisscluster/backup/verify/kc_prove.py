@@ -35,6 +35,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
+from kisscluster.base.scratch import remove_leftovers
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Past, Run
@@ -260,6 +261,8 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
         check_memory(vm)
         check_room(vm, scratch)
 
+    if not call.dry:
+        remove_leftovers(scratch)  # what a killed test has unpacked would take the room for ever
     check_can_continue()
     if call.dry:
         sandbox = Sandbox(call, vm, {}, scratch, definition.sizes)

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.state import as_value
 from kisscluster.hypervisor.json_lines import Lines, Refused
 from kisscluster.hypervisor.qmp import Qmp
@@ -124,15 +125,13 @@ def cannot_freeze(where: str) -> str:
 def freeze(where: str) -> None:
     """Run the guest's hooks and freeze its file systems.
 
-    Raises Refused, or Failure TIMEOUT if the agent is still busy and may freeze them at any later time.
+    Raises Refused, or Failure TIMEOUT if the agent is still busy and may freeze them at any later time. In each case
+    the hooks may have run, so thaw() must follow.
     """
     with Agent(where) as agent:
         try:
-            agent.execute("guest-fsfreeze-freeze", FREEZE_TIMEOUT)
-        except Refused:
-            with suppress(Refused):  # lets the hooks undo their partial work
-                agent.execute("guest-fsfreeze-thaw", FREEZE_TIMEOUT)
-            raise
+            if agent.execute("guest-fsfreeze-freeze", FREEZE_TIMEOUT) == 0:
+                raise Refused(Exit.NO, "its agent found no file system that it can freeze")
         except Failure as failure:
             if failure.status == Exit.UNAVAILABLE and clock.monotonic() >= agent.end:
                 raise Failure(Exit.TIMEOUT, f"its agent did not freeze it within {FREEZE_TIMEOUT:g} s") from None
@@ -142,10 +141,12 @@ def freeze(where: str) -> None:
 def thaw(where: str, timeout: float) -> Thawed:
     """Raises Refused if the guest stays frozen, and Failure if the agent does not answer.
 
-    An agent answers in order: its status is never older than a freeze that was requested before.
+    An agent answers in order: its status is never older than a freeze that was requested before. One that has frozen
+    nothing, as with ZFS, reports itself as thawed, but its hooks still hold their locks.
     """
     with Agent(where, timeout) as agent:
         if not agent.is_frozen(timeout):
+            _run_thaw_hooks(agent, timeout)
             return Thawed(False)
         try:
             agent.execute("guest-fsfreeze-thaw", timeout)
@@ -154,3 +155,13 @@ def thaw(where: str, timeout: float) -> Thawed:
                 raise
             return Thawed(True, str(refused))
         return Thawed(True)
+
+
+def _run_thaw_hooks(agent: Agent, timeout: float) -> None:
+    """A hook that fails or is slow is no reason to run it again."""
+    try:
+        agent.execute("guest-fsfreeze-thaw", timeout)
+    except Signalled:
+        raise
+    except Failure:
+        return

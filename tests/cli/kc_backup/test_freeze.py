@@ -36,7 +36,7 @@ class FakeAgent:
         self.frozen, self.asked = False, list[str]()
         self.hooks = {FREEZE: threading.Event(), THAW: threading.Event()}  # a hook ends once its event is set
         self.errors: dict[str, str] = {}
-        self.thaws = True
+        self.thaws, self.file_systems = True, 1
         self.end_hooks()
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(str(path))
@@ -66,7 +66,8 @@ class FakeAgent:
         if command in self.errors or frozen_already:
             return {"error": {"desc": self.errors.get(command, "the agent is in frozen state")}}
         if command == FREEZE:
-            self.frozen = True
+            self.frozen = bool(self.file_systems)
+            return {"return": self.file_systems}
         if command == "guest-fsfreeze-status":
             return {"return": "frozen" if self.frozen else "thawed"}
         return {"return": request["arguments"].get("id", 1)}
@@ -308,3 +309,11 @@ def test_journal_and_restore_show_which_nightly_backup_was_not_frozen(node: Fake
         site.stop()
         unconfirmed = node.call("kc-restore", "web1")
     assert unconfirmed.returncode == 107 and ("not frozen for this backup" in unconfirmed.stderr) == refuses
+
+
+def test_thaw_hook_runs_if_the_agent_finds_nothing_to_freeze(node: FakeNode, guest: AgentGuest, target: Path) -> None:
+    """With only ZFS, the agent runs the freeze hook, and then reports itself as thawed."""
+    guest.agent.file_systems = 0
+    done = node.call("kc-backup", "web1", str(target))
+    assert "at_rest=no" in done.stdout and "found no file system that it can freeze" in done.stderr
+    assert [one for one in guest.agent.asked if one in (FREEZE, THAW)] == [FREEZE, THAW] and tick(node) == "no unit"

@@ -57,14 +57,18 @@ def test_guest_clock_is_set_if_it_is_behind_but_not_if_it_is_ahead(
 
 
 @pytest.mark.parametrize("thaws", [True, False])
-def test_thaw_is_requested_after_the_guest_agent_refuses_a_file_system_freeze(folder: str, thaws: bool) -> None:
+def test_thaw_hooks_run_after_the_guest_agent_refuses_a_file_system_freeze(folder: str, thaws: bool) -> None:
     error = json.dumps({"error": {"class": "GenericError", "desc": "no \x1b[1m such thing"}}).encode() + b"\n"
 
     def answer(command: str, _: dict[str, object]) -> bytes:
+        if command == "guest-fsfreeze-status":
+            return reply("thawed")
         return reply(1) if thaws and command == "guest-fsfreeze-thaw" else error
 
-    with serving(Path(folder, "agent"), with_sync(answer)) as asked, pytest.raises(Refused, match="thing") as caught:
-        agent.freeze(folder)
+    with serving(Path(folder, "agent"), with_sync(answer)) as asked:
+        with pytest.raises(Refused, match="thing") as caught:
+            agent.freeze(folder)
+        assert not agent.thaw(folder, agent.FREEZE_TIMEOUT).was_frozen
     assert "\x1b" not in str(caught.value)
     assert "guest-fsfreeze-thaw" in asked
 

@@ -185,11 +185,11 @@ class Draft:
         bridges = [card.bridge for card in self.cards]
         out: dict[str, object] = {"bridge": bridges if len(bridges) > 1 else bridges[0]}
         slots = [card.slot for card in self.cards]
-        if all(slots) and len(set(slots)) == len(slots):
-            out["slot"] = slots
-        else:
+        if not all(slots) or len(set(slots)) < len(slots):
             text = f"Linux names network cards by slot, such as enp1s0; to keep the names, see {self.page}"
             self.note("bridge", text)
+        elif self.values.get("clock") != "localtime":  # Windows needs no slot, and offers to eject a card in one
+            out["slot"] = slots
         for bridge in bridges:
             if bridge not in self.bridges:
                 known = f" (this machine has {', '.join(self.bridges)})" if self.bridges else ""

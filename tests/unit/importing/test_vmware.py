@@ -26,17 +26,17 @@ WANTED: dict[str, tuple[str, list[str]]] = {
     "nvme.vmx": ("memory: 2048, cpus: 2, bridge: network=office, mac: ['00:50:56:83:00:03'], nic: vmxnet3, disk: ide, "
                  f"slot: [192], identity: 03020142-0504-0706-{TAIL}03, disks: [unknown, unknown], "
                  "import: [/i/wiki.vmdk, /i/wiki_1.vmdk]", ["nvme becomes SATA"]),
-    "sata.vmx": (f"memory: 4096, cpus: 2, bridge: {LAN}, mac: ['00:50:56:9a:00:04'], nic: e1000e, slot: [192], "
+    "sata.vmx": (f"memory: 4096, cpus: 2, bridge: {LAN}, mac: ['00:50:56:9a:00:04'], nic: e1000e, "
                  f"disk: ide, clock: localtime, identity: 03020142-0504-0706-{TAIL}04, disks: [unknown], "
                  "import: [/i/files.vmdk]", ["activated again", "disk.enableuuid", "amount to copy is unknown"]),
-    "fusion.vmx": ("memory: 3572, cpus: 2, bridge: [network=VMnet0, network=VMnet0], nic: rtl8139, slot: [33, 34], "
+    "fusion.vmx": ("memory: 3572, cpus: 2, bridge: [network=VMnet0, network=VMnet0], nic: rtl8139, "
                    "mac: ['00:0c:29:00:00:05', '00:0c:29:00:00:0f'], disk: ide, clock: localtime, disks: [unknown], "
                    f"identity: 03024d56-0504-0706-{TAIL}05, import: [/i/till.vmdk]",
                    ["was vlance", "buslogic becomes SATA", "sound"]),
     "old-uefi.vmx": (f"memory: 2048, cpus: 1, bridge: {LAN}, mac: ['00:0c:29:00:00:06'], nic: vmxnet3, slot: [192], "
                      f"disk: ide, firmware: uefi, identity: 564d0203-0405-0607-{TAIL}06, disks: [unknown], "
                      "import: [/i/Time sheets.vmdk]", ["pvscsi becomes SATA"]),
-    "lsi-sas.vmx": (f"memory: 4096, cpus: 2, bridge: {LAN}, mac: ['00:0c:29:00:00:07'], nic: vmxnet3, slot: [192], "
+    "lsi-sas.vmx": (f"memory: 4096, cpus: 2, bridge: {LAN}, mac: ['00:0c:29:00:00:07'], nic: vmxnet3, "
                     f"disk: ide, firmware: secureboot, clock: localtime, identity: 03024d56-0504-0706-{TAIL}07, "
                     "disks: [unknown, unknown], import: [/i/dc.vmdk, /i/dc_1.vmdk]",
                     ["lsisas1068 becomes SATA", "names no boot disk", "setup.iso"]),

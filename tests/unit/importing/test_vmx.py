@@ -25,6 +25,8 @@ from tests.unit.importing.samples import LAN, SAMPLES, TAIL, VMX, read
     ('ethernet0.networkName = ""\nethernet0.dvs.portgroupId = "group-7"', {"bridge": "network=group-7"}, ""),
     ('ethernet0.address = "00:50:56:00:00:99"', {"mac": ["00:50:56:9a:00:04"]}, ""),
     ('ethernet0.address = "00:50:56:00:00:99"\nethernet0.addressType = "static"', {"mac": ["00:50:56:00:00:99"]}, ""),
+    ('ethernet0.pciSlotNumber = "192"\nguestOS = "debian12-64"', {"slot": [192]}, ""),
+    ('ethernet0.pciSlotNumber = "192"\nguestOS = "windows11-64"', {"slot": None}, ""),  # it could eject that card
     ('ethernet0.pciSlotNumber = "-1"', {"slot": None}, "names network cards by slot"),
     ('guestOS = "debian10-64"\nvirtualHW.version = "13"', {"identity": f"03020142-0504-0706-{TAIL}04"}, ""),
     ('guestOS = "debian10-64"\nvirtualHW.version = "13"\nacpi.smbiosVersion2.7 = "FALSE"',

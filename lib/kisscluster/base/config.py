@@ -3,7 +3,7 @@
 import os
 import re
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from itertools import product
 from typing import Annotated, NamedTuple
 
@@ -12,6 +12,7 @@ from kisscluster.base.config_cache import Values
 from kisscluster.base.config_keys import SWITCH, GuestKey, Key, keys_of, specification
 from kisscluster.base.config_text import SECRET, contents, mistake, short
 from kisscluster.base.cpu_levels import LEVELS
+from kisscluster.base.definition_text import ABSENT
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import expected_name, system_path
@@ -38,6 +39,7 @@ DISK_MODELS = "scsi, virtio, ide or pvscsi"
 SLOTS = "a different slot number from 1 to 8191 for each bridge, like 192"
 COMMAND = "a command as typed in a shell (quote it if it contains commas)"
 MACS = "one unicast MAC address for each bridge, like 02:00:c0:ff:ee:04"
+KEPT_ENTRY = "; an absent card keeps its entry"
 DISPLAYS = "socket, an address such as 127.0.0.1:1, or nothing"
 ARGUMENTS = "QEMU arguments as typed in a shell (quoted if they contain commas)"
 NO_UEFI = "scsi or ide, because Debian's UEFI firmware cannot boot from pvscsi"
@@ -169,6 +171,15 @@ class Vm(NamedTuple):
     shown: str = ""  # not a key: the CpuFeatures (base/cpu_model.py) that the guest has seen since it booted
     boxed: bool = False  # not a key: a sandboxed boot test, which runs alongside the real guest
     generation: str = ""  # not a key: the VM generation ID after a restore or rollback
+
+    @property
+    def cards(self) -> dict[int, str]:
+        """The bridge of each network card, by its place. `bridge`, `mac` and `slot` also list the absent ones."""
+        return {place: bridge for place, bridge in enumerate(self.bridge) if bridge != ABSENT}
+
+    @property
+    def macs_in_use(self) -> Words:
+        return tuple(self.mac[place] for place in self.cards)
 
     @property
     def has_generation(self) -> bool:
@@ -308,6 +319,10 @@ def derived_mac(name: str, index: int) -> str:
     return "02:" + ":".join(f"{part:02x}" for part in parts)
 
 
+def bridges_of(vms: Iterable[Vm]) -> set[str]:
+    return {bridge for vm in vms for bridge in vm.cards.values()}
+
+
 def load_vm(config: Config, name: str) -> Vm:
     """Read vm/NAME.conf. Raises Failure CONFIG with one line per error."""
     file = f"{config.vm_folder}/{name}.conf"
@@ -325,12 +340,13 @@ def parse_vm(file: str, name: str, text: bytes, homes: list[str], hardware: int)
     found = {"hardware": hardware, **_stated(found)}
     bridges, macs = found.get("bridge"), found.get("mac") or []
     if isinstance(bridges, list) and isinstance(macs, list):
+        hint = KEPT_ENTRY if ABSENT in bridges else ""
         if macs and len(macs) != len(bridges):
-            errors = [*errors, mistake(file, "", "mac", ", ".join(macs), MACS)]
+            errors = [*errors, mistake(file, "", "mac", ", ".join(macs), MACS + hint)]
         if found["hardware"] != 1 and len(bridges) > MAX_NICS:
             errors = [*errors, mistake(file, "", "bridge", ", ".join(bridges), f"at most {MAX_NICS} bridges")]
         if isinstance(slots := found.get("slot"), list) and slots and len(slots) != len(bridges):
-            errors = [*errors, mistake(file, "", "slot", ", ".join(map(str, slots)), SLOTS)]
+            errors = [*errors, mistake(file, "", "slot", ", ".join(map(str, slots)), SLOTS + hint)]
     if found.get("disk") == "pvscsi" and found.get("firmware") in ("uefi", SECURE):
         errors = [*errors, mistake(file, "", "disk", "pvscsi", NO_UEFI)]
     _fail(errors)
@@ -373,7 +389,7 @@ def _duplicate_macs(config: Config, vms: list[Vm]) -> dict[str, str]:
     out: dict[str, str] = {}
     files = system_path("/etc/drbd.d")
     for vm in sorted(vms, key=lambda vm: not os.path.exists(f"{files}/{vm.name}.res")):
-        for mac in vm.mac:
+        for mac in vm.macs_in_use:
             if (owner := used.setdefault(mac, vm.name)) != vm.name:
                 out[vm.name] = mistake(f"{config.vm_folder}/{vm.name}.conf", "", "mac", mac, UNIQUE_ADDRESS + owner)
     return out

@@ -7,7 +7,7 @@ from functools import partial
 
 from configobj.validate import VdtValueError, is_float
 
-from kisscluster.base.definition_text import MIB, size_of
+from kisscluster.base.definition_text import ABSENT, MIB, is_absent, size_of
 from kisscluster.base.state import is_uuid, is_vm_name
 
 
@@ -36,9 +36,9 @@ def _is_address(value: object) -> str:
 
 def _is_interfaces(value: str | list[str]) -> list[str]:
     names = _match_all(value, r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}")
-    if not names:
+    if all(map(is_absent, names)):
         raise VdtValueError(value)
-    return names
+    return [ABSENT if is_absent(name) else name for name in names]
 
 
 def _is_macs(value: str | list[str]) -> list[str]:

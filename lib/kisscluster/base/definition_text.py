@@ -11,7 +11,7 @@ PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
 KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
 POOL = "vg0"  # unless a definition names another
 SIZES = "a list of sizes such as [20G] or [512M, 2T]"
-ABSENT = "absent"  # in `disks` and `import`: the place of a disk that was removed
+ABSENT = "absent"  # in `disks`, `import` and `bridge`: the place of a disk or card that was removed
 SIZE = r"(?i)0*([0-9]{1,9})(?:\.([0-9]{1,2}))? ?([MGT])(?:i?B)?"  # no third decimal: 1.500G may mean 1500G
 MIB_PER_UNIT = {"M": 1, "G": 1 << 10, "T": 1 << 20}
 

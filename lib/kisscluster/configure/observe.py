@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import vm_names
+from kisscluster.base.definition_text import is_absent
 from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.permissions import is_public
@@ -14,7 +15,7 @@ from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
-from kisscluster.cluster.decide.facts import CONFIGURE
+from kisscluster.cluster.decide.facts import CONFIGURE, version_key
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -26,6 +27,7 @@ from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.hypervisor import hardware, machine_types
 from kisscluster.images import api as images
 
+ABSENT_CARDS_SINCE = "0.11"
 USABLE = ("Outdated", "Consistent", "UpToDate")
 NVRAM_HEADER = hardware.VARIABLES.to_bytes(8, "little") + b"_FVH"  # from byte 32 on; the 2 MB firmware has another
 TPM_MAGIC = b"nilmptws"  # the first bytes of swtpm's state
@@ -51,11 +53,31 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     for definition in folder.chosen:
         if not definition.errors():
             _add_disks(call, node, definition, folder)
+            if not definition.absent:
+                _check_peer(local, definition)
+                node.newer_images.update(_newer_images(definition, f"{config.vm_folder}/{definition.name}.conf"))
             if not definition.absent and definition.name not in node.confs:
                 _add_images(node, definition)
                 if any(copy.is_seed for copy in definition.copies):
                     seed_disk.add_facts(node, config)
     return node
+
+
+def _check_peer(local: LocalNode, definition: Definition) -> None:
+    """The planner cannot explain this, because it runs on the older node."""
+    version = local.run.read(Run.VERSION.peer) or local.state.read(Var.MET) or ABSENT_CARDS_SINCE
+    if any(map(is_absent, definition.bridges)) and version_key(version) < version_key(ABSENT_CARDS_SINCE):
+        peer = local.config.peer.name
+        why = f"{peer} has KISScluster {version}, which cannot start a guest with an absent card: upgrade {peer} first"
+        raise Failure(Exit.CONFIG, definition.wrong("bridge", why).line)
+
+
+def _newer_images(definition: Definition, conf: str) -> Iterator[str]:
+    """A guest configuration is written after the import. tar and rsync set a file's mtime, but not its ctime."""
+    for copy in definition.copies:
+        with suppress(OSError):
+            if os.path.isfile(copy.file) and os.stat(copy.file).st_ctime_ns >= os.stat(conf).st_mtime_ns:
+                yield f"{definition.name}/{copy.volume}"
 
 
 def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tuple[str, Resource]]:

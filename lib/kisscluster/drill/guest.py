@@ -10,7 +10,7 @@ from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
-from kisscluster.base.config import MAX_NICS, Config, Vm, derived_mac
+from kisscluster.base.config import MAX_NICS, Config, Vm, bridges_of, derived_mac
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
@@ -59,7 +59,7 @@ def real_guests(local: LocalNode) -> list[Vm]:
 
 def cards(local: LocalNode) -> dict[str, str]:
     """The guest's MAC address on each bridge that real guests use. Another pair on the LAN has other ones."""
-    bridges = sorted({bridge for vm in real_guests(local) for bridge in vm.bridge})[:MAX_NICS]
+    bridges = sorted(bridges_of(real_guests(local)))[:MAX_NICS]
     pair = f"{NAME} {local.config.nodes[0].production}"
     return {bridge: derived_mac(pair, index) for index, bridge in enumerate(bridges)}
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from kisscluster.base.config import BIOS, SECURE, Vm
 from kisscluster.base.cpu_levels import LEVELS
+from kisscluster.base.definition_text import ABSENT
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid
 from kisscluster.hypervisor import windows_flags
@@ -330,7 +331,11 @@ def _driver(device: str) -> str:
 
 
 def _interfaces(vm: Vm, taps: list[str]) -> list[str]:
-    """Use vhost-net if available. Otherwise QEMU moves the packets itself."""
+    """Use vhost-net if available. Otherwise QEMU moves the packets itself.
+
+    An absent card keeps its port, or the later cards would get other bus numbers. With hardware 1, each device takes
+    the next free slot, so an empty controller stands in for it.
+    """
     host, card = "", CARDS[vm.nic]
     is_virtio = vm.nic == "virtio"
     if is_virtio and vm.hardware > 3:
@@ -346,6 +351,9 @@ def _interfaces(vm: Vm, taps: list[str]) -> list[str]:
         if vm.slot:  # the port takes the card's place, and the card sits behind it
             out += ["-device", f"pcie-root-port,id=port{index},chassis={index + 1},slot={vm.slot[index]}{place}"]
             place = f",bus=port{index}"
+        if ABSENT in vm.bridge[index : index + 1]:
+            out += ["-device", "virtio-scsi-pci"] if vm.hardware == 1 and not vm.slot else []
+            continue
         if name:
             out += ["-netdev", f"tap,id=net{index},ifname={name},script=no,downscript=no{host}"]
         else:

@@ -141,7 +141,7 @@ def taps(vm: Vm) -> list[str]:
     """Return the ip(8) commands that create the guest's taps and add them to their bridges."""
     out = []
     mode = "tap multi_queue" if queues(vm) > 1 else "tap"
-    for index, bridge in enumerate(vm.bridge):
+    for index, bridge in vm.cards.items():
         name = tap(vm.name, index)
         out += [f"tuntap add dev {name} mode {mode} user {user(vm)}", join_bridge(name, bridge)]
     return out

@@ -45,7 +45,7 @@ def _setup_script(vm: Vm, run_dir: str, addresses: list[str], hidden: list[str],
     modes = {"/tmp": "1777", "/var/tmp": "1777"}
     hide = [f"test ! -d {dir} || mount -t tmpfs -o mode={modes.get(dir, '0')} tmpfs {dir}" for dir in hidden]
     network = ["link set lo up", *(f"address add {address} dev lo" for address in addresses)]
-    network += [f"link add {bridge} type bridge" for bridge in sorted(set(vm.bridge))]
+    network += [f"link add {bridge} type bridge" for bridge in sorted(set(vm.cards.values()))]
     command = qemu.command(vm, run_dir, Volumes([""] * disks))
     tpm = [shlex.join(firmware.tpm(vm, where, f"dir={where}"))] if vm.tpm == "yes" else []
     own = shlex.quote(os.path.dirname(where))

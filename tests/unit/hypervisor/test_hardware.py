@@ -187,3 +187,21 @@ def test_volumes_100_and_101_are_firmware_variables_and_tpm_state() -> None:
     with pytest.raises(Failure, match="web1: its DRBD resource has no volume 101, for its TPM state") as caught:
         classify_volumes(both, files[:3])
     assert caught.value.status == Exit.CONFIG
+
+
+@needs_qemu
+@pytest.mark.parametrize("slot", [(), (192, 224)])
+@pytest.mark.parametrize("version", [1, 11])
+def test_absent_card_moves_no_other_device(version: int, slot: tuple[int, ...], tmp_path: Path) -> None:
+    def tree(first: str) -> list[str]:
+        vm = VM._replace(hardware=version, slot=slot, watchdog="yes", bridge=(first, "br1"), mac=(*VM.mac, second))
+        command = ["qemu-system-x86_64", *arguments(vm, str(tmp_path), ["", ""], Volumes([""])), "-S"]
+        done = subprocess.run([*command, "-monitor", "stdio"], input="info qtree\nquit\n", capture_output=True,
+                              text=True, check=True, timeout=300)
+        return re.findall(r"(?m)^ *(?:mac = .*|addr = \w+\.\d|dev: (?:i6300|pcie-root|virtio-net-pci).*)", done.stdout)
+
+    second = "02:00:00:00:00:02"
+    before, after = tree("br0"), tree("absent")
+    first = next(at for at, line in enumerate(before) if second in line) + 1  # the latest device is listed first
+    assert after[:first] == before[:first] and VM.mac[0] in str(before) and VM.mac[0] not in str(after)
+    assert sum("pcie-root" in line for line in after) == len(slot)

@@ -5,6 +5,7 @@ from contextlib import suppress
 from math import inf
 
 from kisscluster.base.cli import Call
+from kisscluster.base.config import bridges_of
 from kisscluster.base.config import digest as config_digest
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.exits import Exit, Failure
@@ -64,7 +65,7 @@ def lan_interface(local: LocalNode) -> str:
 def publish_problems(call: Call, local: LocalNode) -> None:
     """A problem that keeps every guest from starting makes this node unfit, once it has lasted for `deadtime`."""
     vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != DRILL_GUEST]
-    networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge}, lambda: lan_interface(local))
+    networks = uplinks.read(local, bridges_of(vms), lambda: lan_interface(local))
     found = node_findings(local) | networks.findings
     for name in set(local.run.names(Run.WRONG)) - {*found, *OF_OTHERS}:
         call.remove(local.run, Run.WRONG / name)

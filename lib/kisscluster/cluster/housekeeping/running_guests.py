@@ -111,7 +111,7 @@ def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], 
         vm = as_running(local, good_vm(local, name), local.run.read(Run.DEFINITION / name))
     except Failure:
         return
-    for index, bridge in enumerate(vm.bridge if vm else ()):
+    for index, bridge in vm.cards.items() if vm else ():
         interface = qemu.tap(name, index)
         if interface not in loose:
             continue

@@ -85,6 +85,11 @@ class Definition:
     def absent_disks(self) -> list[int]:
         return [number for number, entry in enumerate(self.listed("disks")) if is_absent(entry)]
 
+    @property
+    def bridges(self) -> list[str]:
+        """The list may also be one text with commas."""
+        return [entry.strip() for entry in ",".join(map(str, self.listed("bridge"))).split(",")]
+
     def path(self, number: int) -> str:
         """Where a new volume belongs."""
         pool = str(self.values["pool"])

@@ -137,6 +137,7 @@ class Node:
     held: set[str] = field(default_factory=set)  # the guests that an earlier run keeps down, to remove a disk
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD
+    newer_images: set[str] = field(default_factory=set)  # the VM/VOLUME whose file has changed since its import
     register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER
     random: str = ""  # new in each run, for new UUIDs
     snapshots: set[str] = field(default_factory=set)  # the guests that have a usable one here

@@ -113,6 +113,7 @@ class Attempt:
             errors += refusals.of_guest(guest, orphans) + doubts
             errors += seed_refusals.of_guest(guest, self.folder.all.values())
             self.notes += warnings + refusals.ignored_image(guest) + list(suspicions.of_guest(guest))
+            self.notes += refusals.replaced_images(guest)
         guests = {guest.name: guest for guest in self.present}
         leaving = {*(guest.name for guest in self.absent), *(guest.old_name for guest in self.present)}
         twins = (refusals.of_twins(guests, leaving, self.undefined, node) for node in self.nodes)

@@ -11,13 +11,13 @@ from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
-from kisscluster.configure.decide import bad_sizes, cloud_init, conf_text, resource_text
+from kisscluster.configure.decide import bad_sizes, cards, cloud_init, conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of, removal_key
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.stages import COPY_MARKS, grow
 from kisscluster.configure.decide.suspicions import how_to_delete
-from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity, volume_name
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
 SECTORS = "see `sectors` in /usr/share/doc/kisscluster/trouble.md"
@@ -39,7 +39,7 @@ def of_conf(definition: Definition, text: str, nodes: Sequence[Node]) -> Iterato
         if node.confs.get(definition.name) == text:
             continue
         for bridge in definition.listed("bridge"):
-            if bridge not in node.bridges and re.fullmatch(r"[\w.-]+", str(bridge)):
+            if bridge not in node.bridges and not is_absent(bridge) and re.fullmatch(r"[\w.-]+", str(bridge)):
                 why = f"expected a bridge of {node.name}, which has {', '.join(node.bridges) or 'none'}"
                 yield definition.at_source(definition.wrong("bridge", why, bridge))
 
@@ -112,6 +112,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:
         errors += [guest.definition.wrong("was", why, guest.old_name) for why in _of_rename(guest, guest.old_name)]
+    errors += cards.errors(guest)
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
@@ -190,11 +191,26 @@ def ignored_image(guest: Guest) -> list[str]:
     if any(map(cloud_init.is_entry, images)):
         why = f"a change cannot reach {guest.name}, which already has its disks. "
         why += "Make it inside the guest, and delete `import` from this file. "
-        why += f"Or create the guest anew, which discards its data: kc-vm-stop {guest.name}; "
-        why += "add `state: absent` and `remove_disks: true`; kc-configure; delete those two lines; kc-configure"
+        why += f"Or create the guest anew, {_anew(guest.name)}"
         return [definition.error(f"key import: {why}").line]
     why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
     return [definition.wrong("import", why).line]
+
+
+def replaced_images(guest: Guest) -> Iterator[str]:
+    """A warning for a new image at the path that a disk was filled from. A cloud image is renewed for new guests."""
+    definition, images = guest.definition, guest.definition.listed("import")
+    is_own = "import" not in definition.inherited and not any(map(cloud_init.is_entry, images))
+    for copy in definition.copies if is_own and images == guest.record.kept.get("import") else ():
+        if f"{guest.name}/{copy.volume}" in guest.home.newer_images:
+            why = f"this file has changed, but {volume_name(copy.volume)} was imported before, and keeps its data. "
+            why += f"Remove the key, or import again, {_anew(guest.name)}"
+            yield definition.wrong(copy.key, why, copy.file).line
+
+
+def _anew(name: str) -> str:
+    steps = "add `state: absent` and `remove_disks: true`; kc-configure; delete those two lines; kc-configure"
+    return f"which discards its data: kc-vm-stop {name}; {steps}"
 
 
 def _renamed_file(guest: Guest, orphans: Collection[str]) -> Iterator[Error]:
@@ -353,4 +369,4 @@ def _unique(vm: Vm) -> dict[str, tuple[str, str]]:
     """What no two guests may share, each with the key and the value that set it. The UUID comes first."""
     source, display = vm.identity or vm.name, re.fullmatch(r"[^:,]*(:\d+)(,.*)?", vm.vnc)
     displays = {f"display {display[1]}": ("vnc", vm.vnc)} if display else {}
-    return {identity(source): ("identity", source), **{mac: ("mac", mac) for mac in vm.mac}, **displays}
+    return {identity(source): ("identity", source), **{mac: ("mac", mac) for mac in vm.macs_in_use}, **displays}

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from kisscluster.base.definition_text import is_absent
 from kisscluster.configure.decide.cloud_init import AUTHORIZED_KEYS, interface
 from kisscluster.configure.decide.definitions import Definition, Error
 from kisscluster.configure.decide.guest import Guest
@@ -36,5 +37,4 @@ def of_guest(guest: Guest, defined: Iterable[Definition]) -> Iterator[Error]:
 
 
 def _first_bridge(definition: Definition) -> str:
-    """A list may also be one text with commas."""
-    return ",".join(map(str, definition.listed("bridge"))).partition(",")[0].strip()
+    return next((bridge for bridge in definition.bridges if not is_absent(bridge)), "")

@@ -180,7 +180,7 @@ def pieces(guest: Guest) -> list[steps.CopyPiece]:
     for copy in guest.definition.copies:
         texts = []
         if copy.is_seed and guest.seed:
-            mac = parsed(guest.name, guest.conf, guest.home).mac[0]
+            mac = parsed(guest.name, guest.conf, guest.home).macs_in_use[0]
             texts = [guest.seed.meta_data, guest.seed.network_config(mac)]
         found += [(argv + texts, size) for argv, size in guest.home.images[f"{guest.name}/{copy.volume}"].pieces]
     sums = list(accumulate(size for _, size in found))

@@ -7,7 +7,7 @@ A packet counts as dropped only if that is certain. Any part of a rule that is n
 import re
 from typing import NamedTuple
 
-from kisscluster.base.config import Config, Vm
+from kisscluster.base.config import Config, Vm, bridges_of
 from kisscluster.base.finding import Finding, finding
 
 TOPICS = ("bridged", "firewall")
@@ -61,7 +61,7 @@ class Firewall(NamedTuple):
 def findings(config: Config, vms: list[Vm], seen: Firewall) -> dict[str, Finding]:
     rules, out = seen.rules or "", dict[str, Finding]()
     tables = read(rules)
-    bridges = sorted({bridge for vm in vms for bridge in vm.bridge}) if seen.bridged else []
+    bridges = sorted(bridges_of(vms)) if seen.bridged else []
     lan = {**NEW, "from": config.ping}
     if cut := [bridge for bridge in bridges if drops(tables, "forward", {**lan, "in": bridge, "out": bridge})]:
         out["bridged"] = finding("bridged:cut_off", bridge=cut[0])

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from kisscluster.base.config import Config, Vm
+from kisscluster.base.config import Config, Vm, bridges_of
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem, problem
@@ -89,7 +89,7 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
         yield HALF_FENCED
     if facts.addresses is not None:
         yield from _networks(config, facts, facts.addresses)
-    used = {bridge for vm in vms for bridge in vm.bridge}
+    used = bridges_of(vms)
     yield from judge_bridges(config.me, used, facts.links, facts.managed_twice)
     settings = options(facts.dump or "")
     for option, value in settings.items():

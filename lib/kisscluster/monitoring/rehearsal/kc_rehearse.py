@@ -118,7 +118,7 @@ def refusal(call: Call, vm: Vm, shared: Stage) -> Finding:
             hardware.classify_volumes(vm, devices)
         except Failure as failure:
             return finding("unready:error", error=str(failure).removeprefix(f"{vm.name}: "))
-    if missing := sorted(set(vm.bridge).difference(shared.bridges)):
+    if missing := sorted(set(vm.cards.values()).difference(shared.bridges)):
         return finding("unready:bridge", missing[0])
     need, available = Guest(vm.name, vm.order, vm.memory).need, shared.room.memory
     if available is not None and need > available:

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from kisscluster.backup.api import policy_of, store_problem
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
-from kisscluster.base.config import Vm
+from kisscluster.base.config import Vm, bridges_of
 from kisscluster.base.state import as_value, is_vm_name, system_path
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder, Whose
@@ -36,7 +36,7 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
         if found and found[1] in disks and (found[2] or local.config.me.name).split(".")[0] == local.config.me.name:
             disks[found[1]].append(path)
     _publish(call, Run.SECTORS, {name: _sectors(paths) for name, paths in disks.items()})
-    _publish(call, Run.MTU, {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
+    _publish(call, Run.MTU, {bridge: kernel.mtu(bridge) or UNKNOWN for bridge in sorted(bridges_of(vms))})
     _publish(call, Run.AUTH, {PAIR: _authentication(drbd_options)})
     _publish(call, Run.ZONE, {PAIR: _time_zone()})
     lan = ethernet.interfaces().get(local.config.me.production, "")

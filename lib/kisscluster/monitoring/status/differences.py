@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 
 from kisscluster import VERSION
-from kisscluster.base.config import Vm
+from kisscluster.base.config import Vm, bridges_of
 from kisscluster.base.node_names import ME, PEER, quoted
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
@@ -64,7 +64,7 @@ def _guests(vms: list[Vm]) -> list[str]:
 
 
 def _bridges(vms: list[Vm]) -> list[str]:
-    return sorted({bridge for vm in vms for bridge in vm.bridge})
+    return sorted(bridges_of(vms))
 
 
 def _versions(pair: Pair) -> Values:

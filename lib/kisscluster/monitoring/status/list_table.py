@@ -49,7 +49,7 @@ def print_short(rows: list[Row]) -> None:
 
 def print_ids(vms: list[Vm]) -> None:
     """Scripts read these columns by their position, too."""
-    print_table([("VM", "UUID", "MAC"), *((vm.name, uuid_of(vm), " ".join(vm.mac)) for vm in vms)])
+    print_table([("VM", "UUID", "MAC"), *((vm.name, uuid_of(vm), " ".join(vm.macs_in_use)) for vm in vms)])
 
 
 def print_long(rows: list[Row], memory: ByNode, groups: dict[str, ByNode]) -> None:

@@ -18,7 +18,7 @@ def find_inner_ping(local: LocalNode, vms: list[Vm], own: Collection[str] = ()) 
     rows = [line.split() for line in kernel.text_of(system_path("/proc/net/arp")).splitlines()[1:]]
     # the neighbours that have answered, and their hardware addresses
     neighbours = {row[0]: row[3] for row in rows if len(row) == 6 and int(row[2], 16) & 2}
-    owners = {mac: f"the guest {vm.name}" for vm in vms for mac in vm.mac}
+    owners = {mac: f"the guest {vm.name}" for vm in vms for mac in vm.macs_in_use}
     for network in ("production", "storage"):
         if card := local.run.read(Run.PEER_CARD / network):
             owners[card.split()[0]] = "the peer"

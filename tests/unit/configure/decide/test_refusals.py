@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 import pytest
@@ -313,3 +314,15 @@ def test_snapshot_prevents_no_other_change(web: Pair) -> None:
     put(web.node1.run / "snapshot/web1", "0")
     web.define("web1", disks=["2M"], cpus=3)
     assert "cpus" in web.apply()[0]
+
+
+@pytest.mark.clock(None)
+def test_new_image_at_the_same_path_is_reported_with_the_way_to_import_again(pair: Pair) -> None:
+    image = pair.image("shop")
+    pair.define("shop", **{"import": image})
+    pair.apply()
+    assert not pair.run().notes
+    pair.image("shop", MIB // 2)
+    os.utime(image, (0, 0))  # as tar or rsync leave it
+    [note] = pair.run().notes
+    assert "disk 0 was imported before, and keeps its data" in note and "`remove_disks: true`" in note

@@ -130,3 +130,19 @@ def test_killed_rollback_keeps_the_guest_down_and_can_be_repeated(
     assert done.returncode == 0, done.stderr
     assert [disk.read_bytes() for disk in guest.disks] == before
     assert "kc-vm@web1" in node.call("kc-failover", "-n").stdout
+
+@pytest.mark.parametrize("has_record", [True, False], ids=["today", "0.10"])
+def test_rollback_is_refused_until_the_guest_has_the_hardware_of_its_snapshot(
+        node: FakeNode, guest: DrbdGuest, has_record: bool) -> None:
+    node.echo_flags()
+    take_snapshot(node)
+    conf, record = node.etc / "vm/web1.conf", node.lib / "snapshot.hardware/web1"
+    conf.write_text(conf.read_text() + "disk = ide\n")
+    if has_record:
+        done = node.call("kc-rollback", "web1", "--yes")
+        assert done.returncode == 78 and "disk was scsi, and is ide" in done.stderr and guest.running()
+        subprocess.run(done.stderr[done.stderr.index("sed ") :].splitlines()[0], shell=True, check=True)
+    else:
+        record.unlink()
+    done = node.call("kc-rollback", "web1", "--yes")
+    assert done.returncode == 0 and not record.exists(), done.stderr

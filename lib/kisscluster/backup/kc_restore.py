@@ -21,6 +21,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     which.add_argument("--all", action="store_true", help="bring back all guests of a lost pair; BACKUP: its store")
     which.add_argument("--as", dest="name", metavar="NAME", help="restore as a new guest, and leave it stopped")
     parser.add_argument("--yes", action="store_true", help="do not ask")
+    parser.add_argument("--any-hardware", action="store_true", help="restore even if the guest's hardware has changed")
+    parser.add_argument("--fetch", action="store_true", help="unpack an archive before the guest is stopped")
     scratch = "folder for unpacking the qcow2 images of an archive (default /var/tmp)"
     parser.add_argument("--scratch", default="/var/tmp", metavar="FOLDER", help=scratch)
 

@@ -4,6 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from kisscluster.backup.boot_hardware import as_booted
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
@@ -23,7 +24,7 @@ QMP_TIMEOUT, LOCK_TIMEOUT = 10.0, 5.0
 
 class LiveGuest:
     def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
-        self.call, self.local, self.vm = call, local, vm
+        self.call, self.local, self.vm = call, local, as_booted(local, vm)
         self.folder = qemu.folder(call.run.root, vm.name)
         self.socket = f"{self.folder}/backup"
         self.changed = Run.BACKUP / vm.name

@@ -5,7 +5,7 @@ with NOT_BEGUN, and kc-quorum clears it if the command dies.
 """
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 
 from kisscluster.base import clock
@@ -32,35 +32,106 @@ FLAG_TIMEOUT = 30.0  # seconds for the peer to store the flag
 ROLE_TIMEOUT = 40.0  # seconds for the disk to become primary, or secondary again
 
 
-@contextmanager
-def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = False) -> Iterator[dict[int, str]]:
-    """Stop the guest, make its disk primary here, and yield its devices by volume number.
+class Devices(Mapping[int, str]):
+    """The paths by volume number. Nobody gets one before both nodes know that the disks are being written."""
 
-    After a failure or power loss the guest stays down until `command` has succeeded. Then the cluster starts it, unless
-    the administrator had stopped it. `now`: power the guest off instead of shutting it down.
+    def __init__(self, paths: Mapping[int, str], announce: Callable[[], None]) -> None:
+        self._paths, self._announce = paths, announce
+        self.is_asked_for = self.may_be_written = False
+
+    def begin(self) -> None:
+        if not self.may_be_written:
+            self.is_asked_for = True
+            self._announce()
+            self.may_be_written = True
+
+    def __getitem__(self, number: int) -> str:
+        self.begin()
+        return self._paths[number]
+
+    def __contains__(self, number: object) -> bool:
+        return number in self._paths
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._paths)
+
+    def __len__(self) -> int:
+        return len(self._paths)
+
+
+class Hold:
+    """The flag that keeps the guest down. `intact`: no earlier command has left its disks half written."""
+
+    def __init__(self, call: Call, local: LocalNode, vm: Vm, command: str) -> None:
+        self.call, self.local, self.vm = call, local, vm
+        self.node, self.facts = facts_of(local, vm)
+        self.mark, self.text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command)}"
+        self.intact = not self.facts.unfinished or (self.facts.untouched and not self.facts.begun_there)
+        self.mine = set_flag(call, local, self.mark, True, self.text + NOT_BEGUN if self.intact else self.text)
+
+    def take_disk(self, now: bool) -> None:
+        call, local, vm, facts = self.call, self.local, self.vm, self.facts
+        await_flag(call, local, vm.name, self.mine)
+        if now:
+            power_off(call, vm.name)
+        if not wait_until_stopped(call, local, vm, facts, 2 * stop_duration(vm)):
+            raise Failure(Exit.TIMEOUT, f"{vm.name}: the guest did not stop: nothing was changed")
+        if (facts.me.running or facts.peer.running) and not now:  # a disk that the backup lacks keeps its data
+            report_power_cut(call, vm, self.mark)
+        promote_disk(call, local, vm)
+
+    def announce_writes(self) -> None:
+        call, local, vm = self.call, self.local, self.vm
+        if self.intact:
+            self.mine = set_flag(call, local, self.mark, True, self.text, after=self.mine)
+            await_flag(call, local, vm.name, self.mine)
+            later, disk = facts_of(local, vm)
+            fell_silent = self.node.alive and not later.alive
+            still_mirrored = disk.me.drbd is not None and disk.me.drbd.connected
+            if fell_silent and still_mirrored:
+                # the peer's copy would be written while its flag may still read NOT_BEGUN
+                raise Failure(Exit.AGAIN, f"{vm.name}: nothing was changed: the peer stopped responding: try again")
+        renew_generation(call, local, vm)
+        call.progress(f"{vm.name}: writing")
+
+    def release(self) -> None:
+        """For a command that has written nothing."""
+        if self.intact and read_flag(self.local, self.mark) == self.mine:
+            set_flag(self.call, self.local, self.mark, False)
+
+
+@contextmanager
+def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = False) -> Iterator[Devices]:
+    """Stop the guest, make its disk primary here, and yield its devices.
+
+    After a failure or power loss with a write, the guest stays down until `command` has succeeded. Then the cluster
+    starts it, unless the administrator had stopped it. `now`: power the guest off instead of shutting it down.
     """
     check_allowed(local, vm)
     with call.locked(Lock.REWRITE.of(vm.name), 0):
-        prepare(call, local, vm, command, now)
-        call.progress(f"{vm.name}: writing")
-        devices = {int(os.path.basename(path)): path for path in kernel.volumes(vm.name)}
+        hold, paths = Hold(call, local, vm, command), dict[int, str]()
+        devices = Devices(paths, hold.announce_writes)
         try:
-            with ExitStack() as held:  # DRBD refuses to demote an open device
-                for path in () if call.dry else devices.values():
-                    held.callback(os.close, os.open(path, os.O_RDWR | os.O_CLOEXEC))
-                yield devices
-                if not call.dry:
-                    call.progress(f"{vm.name}: flushing both copies of its disks")
-                    flush_both_copies(devices.values())
-        except Failure as failure:
-            advice = f"{vm.name} stays down until this command succeeds: {command}"
-            raise Failure(failure.status, f"{failure}\n{advice}") from None
-        finally:
-            with call.locked(Lock.GUEST.of(vm.name)):
-                ended = demote(call, vm.name, clock.monotonic() + ROLE_TIMEOUT)
-        if ended.status:
-            # a leftover child process may still have the device open and write to it
-            raise Failure(Exit.AGAIN, f"{vm.name}: drbdadm secondary: {ended.status}: {ended.message}")
+            hold.take_disk(now)
+            paths |= {int(os.path.basename(path)): path for path in kernel.volumes(vm.name)}
+            with writable(call, vm.name, paths.values()):
+                try:
+                    yield devices
+                    devices.begin()
+                    if not call.dry:
+                        call.progress(f"{vm.name}: flushing both copies of its disks")
+                        flush_both_copies(paths.values())
+                except Failure as failure:
+                    advice = f"{vm.name} stays down until this command succeeds: {command}"
+                    if hold.intact and not devices.may_be_written:
+                        if devices.is_asked_for:  # the announcement has failed, and explains itself
+                            raise
+                        advice = f"the disks of {vm.name} are unchanged, and it starts again unless you had stopped it"
+                    raise Failure(failure.status, f"{failure}\n{advice}") from None
+        except BaseException:
+            if not devices.may_be_written:
+                hold.release()
+            raise
         clear_failure(call, local, vm.name)
         finished = set_flag(call, local, Flags.UNFINISHED / vm.name, False)
     # If this node died before the peer knows, the guest would not fail over
@@ -68,35 +139,20 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
         call.warn(f"{local.config.peer.name} has not recorded yet that the disks of {vm.name} are complete")
 
 
-def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:
-    node, facts = facts_of(local, vm)
-    mark, text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command)}"
-    nothing_written = facts.untouched and not facts.begun_there
-    intact = not facts.unfinished or nothing_written
-    mine = set_flag(call, local, mark, True, text + NOT_BEGUN if intact else text)
+@contextmanager
+def writable(call: Call, name: str, paths: Iterable[str]) -> Iterator[None]:
+    """Keep the primary disk from being demoted, and demote it at the end."""
     try:
-        await_flag(call, local, vm.name, mine)
-        if now:
-            power_off(call, vm.name)
-        if not wait_until_stopped(call, local, vm, facts, 2 * stop_duration(vm)):
-            raise Failure(Exit.TIMEOUT, f"{vm.name}: the guest did not stop: nothing was changed")
-        if (facts.me.running or facts.peer.running) and not now:  # a disk that the backup lacks keeps its data
-            report_power_cut(call, vm, mark)
-        promote_disk(call, local, vm)
-        if intact:
-            mine = set_flag(call, local, mark, True, text, after=mine)
-            await_flag(call, local, vm.name, mine)
-            later, disk = facts_of(local, vm)
-            fell_silent = node.alive and not later.alive
-            still_mirrored = disk.me.drbd is not None and disk.me.drbd.connected
-            if fell_silent and still_mirrored:
-                # the peer's copy would be written while its flag may still read NOT_BEGUN
-                raise Failure(Exit.AGAIN, f"{vm.name}: nothing was changed: the peer stopped responding: try again")
-        renew_generation(call, local, vm)
-    except BaseException:
-        if intact and read_flag(local, mark) == mine:
-            set_flag(call, local, mark, False)  # nothing was written
-        raise
+        with ExitStack() as held:  # DRBD refuses to demote an open device
+            for path in () if call.dry else paths:
+                held.callback(os.close, os.open(path, os.O_RDWR | os.O_CLOEXEC))
+            yield
+    finally:
+        with call.locked(Lock.GUEST.of(name)):
+            ended = demote(call, name, clock.monotonic() + ROLE_TIMEOUT)
+    if ended.status:
+        # a leftover child process may still have the device open and write to it
+        raise Failure(Exit.AGAIN, f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
 
 
 def check_allowed(local: LocalNode, vm: Vm) -> None:

@@ -5,20 +5,23 @@ import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
+from kisscluster.backup import boot_hardware
 from kisscluster.backup.new_definition import NewDefinition, wider_retention
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
 from kisscluster.backup.pair.guest_list import Member
 from kisscluster.backup.restore_fit import describe, misfits, missing
 from kisscluster.backup.restore_owner import adopt, check_owner, guest_for, note_unchanged
 from kisscluster.backup.store.find_backup import Chosen, definition_of, offering
-from kisscluster.backup.store.reader import Found
+from kisscluster.backup.store.reader import Archive, Found
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.base import clock
-from kisscluster.base.cli import Call
+from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.confirmation import await_yes, confirm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Flags, Lock
 from kisscluster.base.systemd import unit
@@ -56,8 +59,8 @@ class Restore:
         again = ["kc-restore", str(self.backup)]
         if self.name != self.of or call.options.name:
             again += ["--as", self.name]
-        if call.options.yes:
-            again.append("--yes")
+        given = {"--yes": call.options.yes, "--any-hardware": call.options.any_hardware, "--fetch": call.options.fetch}
+        again += [option for option in given if given[option]]
         self.again = shlex.join(again)
         self.progress, self.end = ("", 0), 0.0
         self.definition = NewDefinition(local.config, self.name, self.saved, self.is_clone)
@@ -77,9 +80,9 @@ class Restore:
         self.call.progress(f"{self.name}: {what}", done, total)
 
     def read(self) -> Found:
-        total = sum(self.saved.sizes)
+        total, fetch = sum(self.saved.sizes), self.call.options.fetch
         with offering(self.older):
-            found = self.backup.read(self.saved.max_sizes, lambda done: self.draw("checking the backup", total, done))
+            found = self.backup.read(self.saved.max_sizes, partial(self.draw, "checking the backup", total), fetch)
             if absent := missing(self.saved.planned, found.sizes):
                 raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
         for line in self.backup.warnings:
@@ -145,14 +148,34 @@ class Restore:
         was_nightly = self.member is not None or (self.saved.label is not None and not self.saved.label.by_hand)
         adopt(self.call, self.local, good_vm(self.local, self.name), str(self.backup), self.saved, was_nightly)
 
+    def check_hardware(self, vm: Vm) -> None:
+        if not self.call.options.any_hardware:
+            had = self.saved.in_effect(boot_hardware.KEYS)
+            boot_hardware.check_hardware(self.local.config, vm, had, "backup", self.again)
+
     def write(self, vm: Vm, found: Found) -> None:
         check_fit(vm, found.sizes)
+        self.check_hardware(vm)
         self.backup.head()  # check that the backup still exists before the guest is stopped
         unwritten = {*EXTRA_VOLUMES, *removed_since(vm.name, found.sizes)}
         total = sum(size for volume, size in found.sizes.items() if volume not in unwritten)
+        facts = facts_of(self.local, vm)[1]
         with rewriting(self.call, self.local, vm, self.again) as devices:
-            if not self.call.dry:
-                self.backup.write(found, devices, lambda done: self.draw("writing", total, done))
+            try:
+                if not self.call.dry:
+                    self.backup.write(found, devices, partial(self.draw, "writing", total))
+            except (Failure, OSError) as failure:
+                was_stopped = facts.me.running or facts.peer.running
+                if devices.is_asked_for or isinstance(failure, Signalled) or not was_stopped:
+                    raise
+                raise Failure(Exit.UNAVAILABLE, f"{error_text(failure)}\n{self.without_store()}") from None
+
+    def without_store(self) -> str:
+        """The advice for a backup that could be read only while the guest ran."""
+        why = f"the backup was readable until {self.name} stopped: is that the store's name server, router or VPN?"
+        if isinstance(self.backup, Archive):
+            return f"{why} Then copy its data to the scratch folder first:\n  {self.again} --fetch"
+        return f"{why} Then copy {self.backup} to a local disk, and restore that copy"
 
 
 def removed_since(name: str, images: dict[int, int]) -> list[int]:
@@ -239,6 +262,7 @@ def restore(job: Restore) -> None:
         check_owner(local, job.chosen, job.saved, vm, call.options.name, job.interrupted)
         check_allowed(local, vm)
         check_fit(vm, job.saved.planned)
+        job.check_hardware(vm)
         warn_without_generation(call, vm)
         if (facts := facts_of(local, vm)[1]).me.snapshot or facts.peer.snapshot:
             call.warn(f"{name}: the restore ends its snapshot")

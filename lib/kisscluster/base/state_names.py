@@ -275,6 +275,7 @@ class Var:
     RESTORE_AWAITED = VarFile("restored/guests.yml").by("restore_all", durable=True)  # its list of guests
     STORE_MOUNTS = VarFile("store-mounts").by("mounts")  # like fstab(5): the mounts on which a store has been
     SNAPSHOT = VarFolder("snapshot").by("kc_snapshot snapshot_service", durable=True)  # its time, state and folder
+    SNAPSHOT_HARDWARE = VarFolder("snapshot.hardware").by("snapshot_hardware", durable=True)  # its guest's, as JSON
     SCREEN = VarFolder("screen").by("boot_screens")
 
     # The lack of memory that an earlier upgrade from 0.3 or older has found. Nothing creates these files any more.

@@ -224,6 +224,7 @@ def test_restore_on_a_terminal_warns_of_a_missing_vm_generation_id_and_overwrite
     assert "Windows" not in node.call("kc-restore", str(backup)).stderr
     with (node.etc / "vm/web1.conf").open("a") as conf:
         conf.write("clock = localtime\n")
+    (backup / "web1.yml").write_text((backup / "web1.yml").read_text().replace("clock: utc", "clock: localtime"))
     pid, terminal = pty.fork()
     if not pid:
         os.execve(node.argv("kc-restore")[0], node.argv("kc-restore", str(backup)), node.environment())

@@ -38,7 +38,8 @@ def test_restic_backup_is_restored_as_a_new_guest_on_a_pair_that_has_no_record_o
     node = site.node
     shutil.rmtree(node.lib / "past")
     devices = node.volumes("mail", dict(enumerate(site.guest.sizes)), 31)
-    for program, script in (("kc-configure", f"cp {node.etc}/vm/web2.conf {node.etc}/vm/mail.conf"), ("ssh", LOG_IN)):
+    create = f"sed /^mac/d {node.etc}/vm/web1.conf > {node.etc}/vm/mail.conf"
+    for program, script in (("kc-configure", create), ("ssh", LOG_IN)):
         (node.base / "bin" / program).write_text(f"#!/bin/sh\n{script}\n")
         (node.base / "bin" / program).chmod(0o755)
     done = site.restore("web1", "--as", "mail")

@@ -3,10 +3,12 @@
 import argparse
 import os
 import shutil
+from collections.abc import Mapping
 from contextlib import ExitStack, suppress
 
+from kisscluster.backup.boot_hardware import check_hardware
 from kisscluster.backup.overwrite_disks import rewriting, warn_without_generation
-from kisscluster.backup.snapshot import snapshot_service
+from kisscluster.backup.snapshot import snapshot_hardware, snapshot_service
 from kisscluster.backup.snapshot.old_blocks import BLOCK_SIZE
 from kisscluster.backup.store.write_image import write
 from kisscluster.base import clock
@@ -58,7 +60,7 @@ def saved_ranges(folder: str, number: int, size: int) -> list[tuple[int, int]]:
     return out
 
 
-def write_back(call: Call, name: str, folder: str, devices: dict[int, str]) -> int:
+def write_back(call: Call, name: str, folder: str, devices: Mapping[int, str]) -> int:
     """Return the number of bytes written."""
     numbers = sorted(int(file) for file in os.listdir(folder) if file.isdecimal())
     if missing := [number for number in numbers if number not in devices]:
@@ -90,6 +92,7 @@ def roll_back(call: Call, local: LocalNode, vm: Vm, snapshot: SnapshotState, res
     why = f"its snapshot is void: {snapshot.text}" if snapshot.phase == VOID else ""
     done = 0
     with rewriting(call, local, vm, f"kc-rollback --yes {vm.name}", True) as devices:
+        devices.begin()  # a sealed snapshot counts as a first write
         reserved.close()
         if snapshot.phase == ACTIVE and call.runner.announce(f"kc-snapshot: {SEAL} {vm.name}"):
             try:
@@ -126,6 +129,10 @@ def work(call: Call) -> int:
     if not begun and snapshot.phase != ACTIVE:
         raise no_snapshot(call, local, f"{vm.name}: {snapshot.lost(when)}", is_on_peer)
     call.progress(f"{vm.name}: checking its snapshot")
+    if snapshot.phase != VOID:
+        had = snapshot_hardware.read(call.state, vm.name, snapshot.since)
+        again = f"kc-rollback {'--yes ' if call.options.yes else ''}{vm.name}"
+        check_hardware(local.config, vm, had, "snapshot", again)
     with ExitStack() as reserved:
         if snapshot.phase == ACTIVE and not call.dry:
             reserve(vm, snapshot.text, reserved)
@@ -144,6 +151,7 @@ def work(call: Call) -> int:
     with suppress(OSError):  # or a power loss brings back files that nothing would delete
         sync(snapshot.text)
     call.remove(call.state, Var.SNAPSHOT / vm.name)
+    call.remove(call.state, Var.SNAPSHOT_HARDWARE / vm.name)
     call.answer(vm=vm.name, back_to=when, mib=-(-done >> 20))
     return Exit.OK
 

@@ -5,8 +5,9 @@ import os
 import shlex
 import shutil
 
+from kisscluster.backup.boot_hardware import as_booted
 from kisscluster.backup.live_guest import LiveGuest
-from kisscluster.backup.snapshot import snapshot_service
+from kisscluster.backup.snapshot import snapshot_hardware, snapshot_service
 from kisscluster.base import clock, journal
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command, error_text
@@ -54,6 +55,7 @@ class Snapshot(LiveGuest):
         super().clean_up(last)
         self.detach()
         self.call.state.remove(Var.SNAPSHOT / self.vm.name)
+        self.call.state.remove(Var.SNAPSHOT_HARDWARE / self.vm.name)
 
     def detach(self) -> None:
         if not qemu.Process(self.call.run, self.vm.name).gone(0):
@@ -69,6 +71,7 @@ class Snapshot(LiveGuest):
                 self.detach()
             undo.note(STARTED)
             state = SnapshotState(int(clock.wall()), BEGUN, folder)
+            snapshot_hardware.write(self.call.state, self.vm, state.since)
             self.call.state.write(Var.SNAPSHOT / name, str(state))
             if (done := wait_for(self.call.runner, "start", unit("snapshot", name))).status:
                 raise Failure(Exit.UNAVAILABLE, f"{unit('snapshot', name)}: {done.message}")
@@ -126,6 +129,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
         if snapshot and snapshot.phase == SEALED:
             shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
         call.remove(call.state, Var.SNAPSHOT / vm.name)
+        call.remove(call.state, Var.SNAPSHOT_HARDWARE / vm.name)
     if node.alive and (found.me.running or snapshot is None or may_continue_on_peer(call)):
         delete_on_peer(call, local, vm.name, is_valid=found.peer.snapshot and not found.me.running)
     elif found.peer.snapshot:
@@ -148,7 +152,7 @@ def work(call: Call) -> int:
     local = load_node(call)
     vm = named_vm(call, local)
     if for_unit(call, "direct"):
-        return snapshot_service.serve(call, vm)
+        return snapshot_service.serve(call, as_booted(local, vm))
     call.progress(f"{vm.name}: {'deleting' if call.options.delete else 'taking'} its snapshot")
     return delete(call, local, vm) if call.options.delete else make(call, local, vm)
 

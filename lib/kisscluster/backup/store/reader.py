@@ -86,7 +86,7 @@ class Source(ABC):
             before += image.size
         return found
 
-    def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
+    def write(self, found: Found, devices: Mapping[int, str], progress: Progress) -> None:
         """Write each image to its device, and zero the rest of a disk. The image of a removed disk has none."""
         before = 0
         for volume, image in [item for item in self.images.items() if item[0] in devices]:
@@ -188,7 +188,8 @@ class Folder(Source):
                 self.modified[image] = _modified(image.file)
                 self._note_sum(os.path.basename(image.name), checksums.of_file(image.file, progress))
 
-    def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
+    def write(self, found: Found, devices: Mapping[int, str], progress: Progress) -> None:
+        self.head()  # a mounted store may have vanished with the guest
         super().write(found, devices, progress)
         for image, before in self.modified.items():
             if _modified(image.file) != before:
@@ -312,15 +313,18 @@ class Archive(Source):
             copy_to_disk(stream, size, file.fileno(), saved)
         return open_file(file.name)
 
-    def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
-        """Raw images are not unpacked; they are read from the archive a second time."""
-        super().write(found, devices, progress)
-        left = (found.sizes.keys() & devices.keys()) - self.images.keys()
+    def write(self, found: Found, devices: Mapping[int, str], progress: Progress) -> None:
+        """Raw images are not unpacked; they are read from the archive a second time.
+
+        They come first, so that nothing is written if the store has vanished with the guest.
+        """
+        streamed = (found.sizes.keys() & devices.keys()) - self.images.keys()
+        left = set(streamed)
 
         def visit(name: str, size: int, stream: IO[bytes]) -> bool:
             volume, kind = volume_of(name)
             if volume in left and (kind, size) == (RAW, found.sizes[volume]):
-                before = sum(found.sizes[one] for one in found.sizes.keys() - left if one in devices)
+                before = sum(found.sizes[one] for one in streamed - left)
                 with open(devices[volume], "r+b", buffering=0) as device, self._summed(name, stream) as data:
                     copy_to_disk(data, size, device.fileno(), _with_offset(before, progress))
                 left.remove(volume)
@@ -332,6 +336,7 @@ class Archive(Source):
             self._visit(visit)
         if left:
             raise Failure(Exit.UNAVAILABLE, f"{self.name}: some disks have vanished from it since it was checked")
+        super().write(found, devices, _with_offset(sum(found.sizes[one] for one in streamed), progress))
 
 
 def opened(name: str, scratch: str, vm: str = "", ending: str = "") -> Source:

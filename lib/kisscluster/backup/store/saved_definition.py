@@ -7,7 +7,7 @@ checked. None of them names a file, a volume group, another guest or a QEMU opti
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
 from kisscluster.backup.store.label import Label
@@ -86,6 +86,14 @@ class Saved(NamedTuple):
     @property
     def _has_safe_vnc(self) -> bool:
         return bool(DISPLAY.fullmatch(str(self.raw.get("vnc"))))
+
+    def in_effect(self, keys: Collection[str]) -> dict[str, Any]:
+        """The checked values of these keys, as far as they are known.
+
+        Older releases leave out a default, but every release writes `hardware`. Without it, the file is handwritten.
+        """
+        defaults = {key: Vm._field_defaults[key] for key in keys if "hardware" in self.raw}
+        return defaults | self._replace(raw={key: self.raw[key] for key in keys if key in self.raw}).values()
 
     def values(self) -> dict[str, Any]:
         """Return the accepted keys. Raise Failure with one line for each wrong value."""

@@ -95,6 +95,7 @@ class Judge:
                 known.name = name
             elif is_new and (dated := DATED.match(name)) and (guest := self.named(ours=ours).get(dated[1])):
                 made = Backup(guest, store, name, guest.data, self.now, "kc-night" in argv, not self.clock_error)
+                made.hardware = (by or self.pair).boots_with(dated[1])
                 guest.backups.append(made)
                 self.seen[store, key] = made
         gone = [self.seen.pop(key) for key in list(self.seen) if key[0] == store and key[1] not in there]

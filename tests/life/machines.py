@@ -44,6 +44,7 @@ class Machines(Pair):
         self.has_true_time, self.folder = True, self.node1.etc / "definitions"
         self.commands = Commands(base, self._program, self._tick)
         self.qemus: dict[str, subprocess.Popen[bytes]] = {}
+        self.booted: dict[str, Vm] = {}  # by running guest
         self.kills_writer = False  # a command dies as soon as it has made a disk primary
         self.written: dict[Path, str] = {}
         (base / "bios").write_bytes(b"\xf4" * (64 << 10))  # it halts at once
@@ -80,6 +81,11 @@ class Machines(Pair):
 
     def vm(self, name: str) -> Vm:
         return load_vm(self.config, name)
+
+    def boots_with(self, name: str) -> dict[str, object]:
+        """The hardware of its running system, or else that of its next start."""
+        vm = self.booted.get(name) or self.vm(name)
+        return {key: getattr(vm, key) for key in ("disk", "nic", "slot", "firmware", "hardware", "clock")}
 
     def read(self, name: str, disk: int = 0) -> str:
         return _mark_in(self.home(name).device(name, disk))
@@ -184,7 +190,10 @@ class Machines(Pair):
     def _boot(self, node: Node, name: str) -> None:
         where = node.run / "vm" / name
         where.mkdir(parents=True, exist_ok=True)
-        vm = self.vm(name)._replace(bridge=(), mac=(), hardware=2, accel="tcg", cpu="qemu64")  # for any QEMU
+        booted = self.booted[name] = self.vm(name)
+        vm = booted._replace(bridge=(), mac=(), hardware=2, accel="tcg", cpu="qemu64")  # for any QEMU
+        put(node.state / f"good/running/vm/{name}.conf", node.conf(name))
+        put(node.run / f"local/definition/{name}", booted.edition)
         places = range(max(node.up[name]) + 1)
         volumes = Volumes([str(node.device(name, number)) if number in node.up[name] else None for number in places])
         argv = arguments(vm, str(where), [], volumes)
@@ -202,6 +211,8 @@ class Machines(Pair):
         with self.qemus.pop(name) as process:
             process.kill()
         node.stop(name)
+        del self.booted[name]
+        (node.run / f"local/definition/{name}").unlink()
         shutil.rmtree(node.run / "vm" / name)
         for file in _on_both(node, f"local/running/{name}"):
             file.unlink()

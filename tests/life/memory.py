@@ -62,6 +62,7 @@ class Backup:
     is_nightly: bool
     has_true_date: bool
     is_protected: bool = False
+    hardware: dict[str, object] = field(default_factory=dict)  # that its system needs
 
 
 def why_needed(backup: Backup, wish: Wish) -> str:

@@ -21,6 +21,7 @@ USES = st.lists(st.sampled_from([
     "nights 1", "nights 2", "restore {vm} node1", "restore {vm} node2", "back_up {vm}", "nights 1",
     "restore_oldest {vm} node1", "back_up_all node2", "prune {vm}", "revert 1"]), max_size=2)
 TURNS = st.lists(st.sampled_from(["old-secret", "urgent", "interrupted"]), unique=True)
+HARDWARE = st.sampled_from(["disk", "nic", "slot", "clock", "hardware"])
 PICK = st.integers(0, 5)
 
 
@@ -89,6 +90,11 @@ class Life(RuleBasedStateMachine):
     def remove_disk(self, pick, volume, again, before, after):
         added = ["add_disk_again {vm}"] if again else []
         self.add(self.guest(pick), f"remove_disk {{vm}} {volume}", *before, *added, *after)
+
+    @rule(pick=PICK, key=HARDWARE, restart=st.sampled_from(["now", "later"]), uses=USES, node=NODES,
+          restore=st.sampled_from(["restore_oldest", "restore"]))
+    def change_hardware(self, pick, key, restart, uses, node, restore):
+        self.add(self.guest(pick), f"change_hardware {{vm}} {key} {restart}", *uses, f"{restore} {{vm}} {node}")
 
     @rule(pick=PICK, commits=st.sampled_from([1, 1, 2, 3]), uses=USES)
     def revert(self, pick, commits, uses):

@@ -34,6 +34,8 @@ FINDINGS: dict[str, str] = {
         "create erp; create db; nights 1; lose_both_nodes; timer; lose_both_nodes",
     "an interrupted restore continues on a pair with the old secret":
         "create erp; create db; nights 1; lose_both_nodes old-secret interrupted",
+    "a system gets the hardware that it ran on":
+        "create erp; change_hardware erp disk later; nights 1; stop erp; start erp; restore erp",
     "an urgent guest hides no other, and keeps its months":
         "keep 1 2; create erp; create db; nights 1; lose_both_nodes urgent",
 }

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import shlex
 import shutil
+import subprocess
 import uuid
 from collections.abc import Mapping, Sequence
 from contextlib import closing
@@ -24,6 +25,7 @@ from tests.life.memory import DEFAULT, Backup, Guest, Wish
 from tests.life.stores import Repository, Store
 
 PLAIN = {"memory": 64, "cpus": 1, "bridge": "br0", "disks": ["1M"], "accel": "tcg"}
+HARDWARE = {"disk": "ide", "nic": "e1000e", "slot": [192], "clock": "localtime", "hardware": 6}
 NODES = ("node1", "node2")
 
 
@@ -115,6 +117,15 @@ class User(Judge):
         if not self._configure({}).status:
             self.expect(not self.pair.read(name, 1), "a new disk is empty", f"{name} has old data")
         self.start(name)
+
+    def change_hardware(self, name: str, key: str, restart: str = "now") -> None:
+        """Set that key, or remove it again. With `restart` = later, the guest keeps running on its old hardware."""
+        if name in self.named():
+            self._edit(name, **{key: None if self._keys(name).get(key) == HARDWARE[key] else HARDWARE[key]})
+            self._configure({})
+            if restart == "now" and name in self.pair.qemus:
+                self.stop(name)
+                self.start(name)
 
     def revert(self, commits: str) -> None:
         """Return to earlier definitions, as the example of kc-configure(8) does."""
@@ -264,7 +275,8 @@ class User(Judge):
         done = self._restore_all(spare, self.stores[self.store].line)
         overwrites = set(re.findall(r"to overwrite it: (kc-restore .*)", done.text))
         for command in sorted(overwrites):
-            self.type(*shlex.split(command), "--yes", pair=spare)
+            if "is of other hardware" in (done := self.type(*shlex.split(command), "--yes", pair=spare)).text:
+                self._type_printed_lines(done, spare)
         if overwrites:
             done = self._restore_all(spare, self.stores[self.store].line)
         data = [spare.read(name) for name in spare.names()]
@@ -531,6 +543,12 @@ class User(Judge):
         self.expect(own and own[-1].data == guest.data, f"a {state} guest is backed up",
                     f"after {after}, the last backup of {guest} does not have its data")
 
+    def _type_printed_lines(self, refusal: Result, pair: Machines) -> Result:
+        """The user edits the definitions on node1."""
+        edit, commands = re.findall(r"(?m)^kc-restore:   (.*)", refusal.text)[-2:]
+        subprocess.run(edit.replace(str(pair.node2.etc), str(pair.node1.etc)), shell=True, check=True)
+        return [self.type(*shlex.split(command), pair=pair) for command in commands.split(" && ")][-1]
+
     def _restore(self, guest: Guest, wanted: Backup | None, typed: str, node: str) -> None:
         self.write(guest.name)
         done = self.type("kc-restore", "--yes", typed, node=node)
@@ -540,8 +558,12 @@ class User(Judge):
             done = self.type("kc-restore", "--yes", wanted.name, "--as", guest.name, node=node)
         if done.status and "still has the old data" in done.text and self._delete_volumes(done.text):
             done = self.type("kc-restore", "--yes", typed, node=node)
+        if done.status and "is of other hardware" in done.text:
+            done = self._type_printed_lines(done, self.pair)
         if wanted and not done.status:
-            guest.data = wanted.data
+            guest.data, now = wanted.data, self.pair.boots_with(guest.name)
+            self.expect(now == wanted.hardware, "a restored system has its hardware",
+                        f"{guest} had {wanted.hardware}, and has {now}")
         is_excused = self.faults - {"clock"}
         self.expect(not (wanted and done.status) or is_excused, "a backup can be restored",
                     f"{wanted and wanted.name} of {guest} is not restored")

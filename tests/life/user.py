@@ -416,13 +416,14 @@ class User(Judge):
         if "urgent" in turns and running:
             self.type("kc-restore", "--yes", running[-1])
             self._timer_amid_restore()
+        earlier = ""  # with no guest left to write, the first run is not interrupted
         if "interrupted" in turns:
             self.pair.kills_writer = True
-            self._restore_all(self.pair, files=lost_files)
+            earlier = self._restore_all(self.pair, files=lost_files).text
             self.pair.kills_writer = False
             self._timer_amid_restore()
         done = self._restore_all(self.pair, files=lost_files)
-        for name, advice in re.findall(r"(\S+) keeps fewer backups than it used to: (.*)", done.text):
+        for name, advice in re.findall(r"(\S+) keeps fewer backups than it used to: (.*)", earlier + done.text):
             self._edit(name, **yaml.safe_load("\n".join(re.findall("`(.*?)`", advice))))
             self.type("kc-configure")
         return done

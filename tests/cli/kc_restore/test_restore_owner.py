@@ -15,7 +15,8 @@ SSH, FOLDER = (pytest.mark.parametrize("kind", [kind]) for kind in ("ssh", "fold
 
 def reuse_name(site: Site) -> None:
     """web1 is now old7, and a new guest is called web1."""
-    put(site.node.etc / "vm/old7.conf", "node = node1\nmemory = 64\ncpus = 1\nbridge = br0\nidentity = web1")
+    put(site.node.etc / "vm/old7.conf",
+        "node = node1\nmemory = 64\ncpus = 1\nbridge = br0\nhardware = 3\nidentity = web1")
     put(site.node.etc / "definitions/vm/old7.yml", "was: web1")
     site.configure("identity = 3f2b6c1e-8a47-4d09-b5e3-7c1d9a0f4e62", "vm/web1.conf")
     site.node.facts({"local/stopped/old7": "yes 1"})

@@ -141,7 +141,7 @@ def test_guest_returns_to_its_home_node_only_after_its_snapshot_is_deleted(
     take_snapshot(node)
     assert move not in planned()
     assert "away from home: stays until its snapshot ends" in node.call("kc-status").stdout
-    assert "the migration ends its snapshot" in node.call("kc-migrate", "-n", "web1").stderr
+    assert "would end the snapshot of web1" in node.call("kc-migrate", "-n", "web1").stderr
     node.facts({"local/standby": "yes 1"})
     assert "outgoing/web1" in planned()
     node.facts({"local/standby": "no 2"})

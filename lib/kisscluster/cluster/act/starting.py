@@ -130,6 +130,23 @@ def peer_lacks_copy(vm: VmFacts) -> bool:
     return is_sole_copy and not (vm.peer.running or vm.moving)
 
 
+def _is_for_peer(node: NodeFacts, facts: VmFacts) -> bool:
+    decision = decide(node).kind
+    here = is_first_choice(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
+    here |= bool(node.unsupported) and node.peer.unfit  # it does not hold, and leaves its guests to this node
+    return facts.peer.running or facts.moving or not here
+
+
+def check_snapshot_stays(local: LocalNode, vm: Vm) -> None:
+    """Raises Failure if the guest would start on the node without its snapshot. A dead peer's is lost already."""
+    node, facts = facts_of(local, vm)
+    left_behind = facts.me if _is_for_peer(node, facts) else facts.peer
+    if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):
+        from kisscluster.cluster.act.snapshot_warning import snapshot_refusal  # not for a failover
+
+        raise snapshot_refusal(f"{vm.name} cannot run on its snapshot's node now, and a start", [vm.name])
+
+
 def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here.
 
@@ -146,13 +163,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     begun = clock.wall()  # kc-failover may start the guest from now on
     await_peer(call, local, Flags.STOPPED / vm.name, False)
     node, facts = facts_of(local, vm)
-    decision = decide(node).kind
-    here = is_first_choice(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
-    here |= bool(node.unsupported) and node.peer.unfit  # it does not hold, and leaves its guests to this node
-    is_for_peer = facts.peer.running or facts.moving or not here
-    left_behind = facts.me if is_for_peer else facts.peer
-    if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):
-        call.warn(f"{vm.name}: the start ends its snapshot, because it cannot run on the snapshot's node now")
+    is_for_peer = _is_for_peer(node, facts)
     if node.alive and is_for_peer and not facts.me.running:
         if peer_lacks_copy(facts):
             call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")

@@ -11,6 +11,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster import forwarding
 from kisscluster.cluster.act.flags import request_migration
+from kisscluster.cluster.act.snapshot_warning import snapshot_refusal
 from kisscluster.cluster.arguments import (
     for_unit,
     load_node,
@@ -103,7 +104,7 @@ def request_and_follow(migration: Migration) -> int:
     if why := cpu_mismatch(migration.local, migration.vm):
         raise Failure(Exit.NO, f"{migration.name} cannot be live-migrated: {why}")
     if migration.facts.me.snapshot:
-        call.warn(f"{migration.name}: the migration ends its snapshot")
+        raise snapshot_refusal("the migration", [migration.name])
     call.note_typed()
     request_migration(call, migration.local, migration.name)
     is_by_choice = migration.facts.me.same and decide(migration.node).kind == Share.HOME
@@ -174,7 +175,7 @@ def work(call: Call) -> int:
 
 
 PURPOSE = "Live-migrate a guest to the other node."
-DANGER = "the guest loses its snapshot, and a running backup of it fails."
+DANGER = "a running backup of the guest fails."
 main = on_either_node(
     Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER),
     only_by_option=lambda _: f"add --to {ME}, which migrates it here",

@@ -10,6 +10,7 @@ from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import FlagName
 from kisscluster.cluster.act.failure_record import forget_failures
 from kisscluster.cluster.act.flags import await_peer, is_confirmed, retry_migrations, set_flag
+from kisscluster.cluster.act.snapshot_warning import snapshot_refusal
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, forecast
 from kisscluster.cluster.migration.standby_wait import wait_until_empty
@@ -32,15 +33,17 @@ def wait_for_confirmation(call: Call, local: LocalNode, on: bool) -> None:
         clock.sleep(POLL_INTERVAL)
 
 
-def warn_of_snapshots(call: Call, local: LocalNode, name: FlagName, on: bool) -> None:
-    """`off` moves guests too, if the flag has held up a standby."""
-    node = state_files.node_facts(local)
-    is_in_standby = on if name == Flags.STANDBY else node.me.standby and not on
-    ending = set(local.run.names(Run.SNAPSHOT) if is_in_standby else ())
-    if node.alive and node.peer.standby and not on:
-        ending.update(local.run.names(Run.SENT_SNAPSHOT.peer))
-    for vm in sorted(ending):
-        call.warn(f"{vm}: leaving the node in standby ends its snapshot")
+def snapshots_at_risk(local: LocalNode, name: FlagName, on: bool) -> list[str]:
+    """A reboot usually follows a standby, so a stopped guest counts. `off` moves guests if it has held up a standby."""
+    node, run = state_files.node_facts(local), local.run
+    if on:
+        return sorted(run.names(Run.SNAPSHOT)) if name == Flags.STANDBY else []
+    leaving: set[str] = set()
+    if name == Flags.MAINTENANCE and node.me.standby:
+        leaving |= set(run.names(Run.SNAPSHOT)) & set(run.names(Run.RUNNING))
+    if node.alive and node.peer.standby:
+        leaving |= set(run.names(Run.SENT_SNAPSHOT.peer)) & set(run.names(Run.RUNNING.peer))
+    return sorted(leaving)
 
 
 def work(call: Call, name: FlagName) -> int:
@@ -54,6 +57,8 @@ def work(call: Call, name: FlagName) -> int:
     if call.options.state == "status":
         call.answer(**{str(name): "on" if flag.yes else "off"})
         return Exit.OK if flag.yes else Exit.NO
+    if (on or flag.yes) and (guests := snapshots_at_risk(local, name, on)):
+        raise snapshot_refusal("the standby", guests)
     if empties_node:
         expected = forecast(local, known_vms(local)[0])
         for sentence in expected.sentences:
@@ -64,7 +69,6 @@ def work(call: Call, name: FlagName) -> int:
     elif name == Flags.STANDBY:
         forget_failures(call, local)
     call.progress(f"switching {name} {call.options.state}")
-    warn_of_snapshots(call, local, name, on)
     is_suspended = empties_node and node.me.needed
     if flag.yes != on or is_suspended or flag.text:  # kc-power would end a flag with its text
         call.note_typed()
@@ -87,10 +91,7 @@ def work(call: Call, name: FlagName) -> int:
 
 
 STANDBY = "Move all guests off this node and keep them away."
-STANDBY_DANGER = (
-    "guests that move lose their snapshots. "
-    "A guest that cannot migrate is restarted, and its power is cut if it exceeds its stop_timeout."
-)
+STANDBY_DANGER = "a guest that cannot migrate is restarted, and its power is cut if it exceeds its stop_timeout."
 MAINTENANCE = "Suspend automatic actions on both nodes."
 standby = Command(
     "kc-standby",

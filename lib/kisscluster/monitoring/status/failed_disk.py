@@ -34,7 +34,7 @@ def _obstacle(local: LocalNode, node: NodeFacts, vm: VmFacts, is_too_large: bool
         (is_too_large and not vm.me.outgoing, f"{peer} has no memory for it"),
         (vm.me.stays, f"it cannot migrate live; to move it: kc-vm-stop {vm.name} && kc-vm-start {vm.name}"),
         (node.me.unfit, ""),  # it must leave anyway
-        (vm.me.snapshot, f"a migration would end its snapshot; {by_hand}"),
+        (vm.me.snapshot, f"a migration would end its snapshot; to move it: kc-snapshot --delete {vm.name}"),
         (not node.live_failback, f"failback is {local.config.failback}; {by_hand}"),
         (vm.me.missed, f"its migration was given up: {vm.me.missed}; {by_hand}"),
         (link_faults(node), f"the pair has another fault; {by_hand}"),

@@ -1,5 +1,7 @@
 """A QEMU that dies is reported. The other ends of a QEMU are no crashes."""
 
+import json
+
 import pytest
 
 from tests.container.conftest import ready, runs
@@ -48,6 +50,19 @@ def test_one_death_is_one_warning_and_twelve_give_at_most_three_messages(pair):
     sent = messages(pair, "node1")
     assert [line.split()[:3:2] for line in sent] == [["wrong", "warning:"], ["wrong", "critical:"], ["well", VM]]
     pair.wait(lambda: ready(pair), PATIENCE, "the pair is healthy")
+
+
+def test_guest_that_signals_a_dump_runs_on_and_is_one_warning_that_its_command_ends(pair):
+    """Also after a migration. The write to the port is that of Windows' driver."""
+    pair.wait(lambda: not pair.run("node1", f"kc-migrate {VM} --to node2", PATIENCE, check=False).returncode,
+              PATIENCE, "the guest has migrated")
+    before = pair.read("node2", PID)
+    pair.run("node2", f"""kc-monitor {VM} qmp human-monitor-command '{{"command-line": "o /b 0x505 2"}}'""")
+    assert messages(pair, "node2") == ["wrong lab: warning: web1: it crashed and was started again; all guests run"]
+    assert pair.read("node2", PID) == before and runs(pair, VM, "node2")
+    (found,) = json.loads(pair.run("node2", "kc-status --json", check=False).stdout)["problems"]
+    assert "it has crashed, and writes a dump" in pair.run("node2", found["command"], PATIENCE).stdout
+    pair.run("node2", "kc-status --quiet")
 
 
 def test_migration_cancelled_migration_typed_restart_and_failover_are_no_crashes(pair):

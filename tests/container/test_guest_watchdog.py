@@ -38,3 +38,4 @@ def test_guest_whose_systemd_has_stopped_is_reset_by_its_watchdog() -> None:
         as_root(crash)
         pair.wait(lambda: pair.run("node1", BOOT_ID, BOOT, check=False).stdout not in ("", before), BOOT, "a new boot")
         assert pair.read("node1", "/run/kisscluster/vm/shop/pid") == qemu
+        pair.wait(lambda: "[crashed]" in pair.run("node1", "kc-status", check=False).stdout, 60, "the warning")

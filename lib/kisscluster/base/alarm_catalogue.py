@@ -73,7 +73,8 @@ MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "{back}, and nothing is lost; or, only if you have seen that it is off, continue without it, "
           "and lose {loss}")  # also after a proof: the peer may be on again, and cut off
-CRASHED = "journalctl -u kc-vm@{vm} -n 20", "find the cause, also in the guest's own log"
+CRASHED = ("kc-log {vm}; systemctl reset-failed kc-vm@{vm}; rm -f /run/kisscluster/local/crashed/{vm}",
+           "find the cause, also in the guest's own log; the command ends this alarm")
 MEND = "kc-compare --mend {vm}", "first rule out a failing disk: the command trusts the copy that is in use"
 BLIND = "until this is fixed, this node starts no guest, and cannot see whether those of the peer run"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "

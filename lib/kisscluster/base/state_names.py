@@ -98,7 +98,7 @@ class Run:
     OLD_KEYS = RunFolder("local/oldkeys").by("kc_vm_start")  # its variables lack Secure Boot's new keys
     STOPPING = RunFolder("local/stopping").by("kc_vm_stop stopping send guest")  # it is being shut down
     FAILED = RunFolder("local/failed").by("kc_vm_stop")
-    CRASHED = RunFolder("local/crashed").by("crashes")  # how often systemd has restarted its QEMU
+    CRASHED = RunFolder("local/crashed").by("crashes")  # how often it has crashed, and when
     OFF = RunFolder("local/off").by("kc_vm_stop guest")
     HALTED = RunFolder("local/halted").by("running_guests")  # why, such as "paused" or "unthawed"
     SILENT = RunFolder("silent").by("running_guests")  # its QEMU does not answer

@@ -20,9 +20,9 @@ ESCAPE = r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[\]P][^\a\x1b\n]*\a?|[ -/]*[0-~])|[\0\a\b\
 
 
 @contextmanager
-def _opened(run: RunState, name: str) -> Iterator[int]:
-    """Raises OSError if there is no log. The guest may have compromised QEMU, so only a file of its user passes."""
-    path = f"/proc/{qemu.Process(run, name).pid}/root{qemu.console_file(run.root)}"
+def opened(run: RunState, name: str, file: str) -> Iterator[int]:
+    """Raises OSError if it is missing. The guest may have compromised QEMU, so only a file of its user passes."""
+    path = f"/proc/{qemu.Process(run, name).pid}/root{file}"
     fd = os.open(path, os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_NONBLOCK)
     try:
         found = os.fstat(fd)
@@ -39,7 +39,7 @@ def _loss_note(fd: int) -> bytes:
 
 def trim(run: RunState, name: str) -> None:
     """Turn the older output into a hole. Unlike a rotation, that loses nothing that QEMU writes meanwhile."""
-    with suppress(OSError, ValueError), _opened(run, name) as fd:  # ValueError: the file has shrunk
+    with suppress(OSError, ValueError), opened(run, name, qemu.console_file(run.root)) as fd:  # ValueError: it shrank
         start = os.lseek(fd, 0, os.SEEK_DATA)
         length = os.fstat(fd).st_size - KEPT - start
         if length >= mmap.PAGESIZE:
@@ -51,7 +51,7 @@ def trim(run: RunState, name: str) -> None:
 
 def read(run: RunState, name: str) -> bytes:
     """The end of the log. A QEMU that an older release has started has none."""
-    with suppress(OSError), _opened(run, name) as fd:
+    with suppress(OSError), opened(run, name, qemu.console_file(run.root)) as fd:
         return os.pread(fd, KEPT, max(0, os.fstat(fd).st_size - KEPT)) + _loss_note(fd)
     return b""
 

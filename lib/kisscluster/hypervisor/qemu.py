@@ -39,6 +39,11 @@ def console_file(run_dir: str) -> str:
     return f"{run_dir}/{Run.CONSOLE}/output"
 
 
+def has_console_folder(run_dir: str) -> bool:
+    """Only that tmpfs limits the size of the files there."""
+    return os.path.ismount(f"{run_dir}/{Run.CONSOLE}")
+
+
 def tap(name: str, index: int) -> str:
     """Name the guest's tap interface in at most 15 characters."""
     short = name if len(name) <= 12 else name[:7] + f"{zlib.crc32(name.encode()):08x}"[:5]
@@ -157,12 +162,12 @@ def prepare(runner: Runner, vm: Vm, run_dir: str, devices: list[str]) -> None:
     if runner.announce(shlex.join(["install", "-d", "-m", "0750", "-o", owner, "-g", owner, where])):
         os.makedirs(where, exist_ok=True)
         os.chmod(where, 0o750)
-        _chown(owner, where, group=True)
+        chown(owner, where, group=True)
     room_for_disks(runner)
     room_for_queues()
     for device in devices:
         if runner.announce(shlex.join(["chown", owner, device])):
-            _chown(owner, device)
+            chown(owner, device)
     ended = _ip(runner, taps(vm))
     if ended.status:
         # Taps may be left over from an interrupted start.
@@ -186,7 +191,7 @@ def room_for_queues() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
-def _chown(owner: str, path: str, group: bool = False) -> None:
+def chown(owner: str, path: str, group: bool = False) -> None:
     if owner.isdecimal():
         os.chown(path, int(owner), int(owner) if group else -1)
         return
@@ -207,9 +212,7 @@ def drop_privileges(vm: Vm) -> list[str]:
 
 def command(vm: Vm, run_dir: str, volumes: Volumes) -> list[str]:
     names = [tap(vm.name, index) for index in range(len(vm.bridge))]
-    log = console_file(run_dir)
-    if not os.path.ismount(os.path.dirname(log)):  # nothing else limits its size
-        log = ""
+    log = console_file(run_dir) if has_console_folder(run_dir) else ""
     return [*drop_privileges(vm), "qemu-system-x86_64", *arguments(vm, folder(run_dir, vm.name), names, volumes, log)]
 
 

@@ -14,6 +14,7 @@ from kisscluster.base.run import environment
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.act import confine
 from kisscluster.cluster.act.starting import (
+    check_snapshot_stays,
     start_guest,
     warn_of_old_keys,
 )
@@ -34,7 +35,7 @@ from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
-from kisscluster.hypervisor import firmware, hardware, qemu, writeback
+from kisscluster.hypervisor import firmware, guest_events, hardware, qemu, writeback
 
 RETRY_INTERVAL = 1.0  # seconds; long, because many guests may wait for resources
 
@@ -122,6 +123,9 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         if incoming is None and hooks.has_snapshot(call, vm.name):
             socket = hooks.attach_snapshot(call, vm.name, len(volumes.disks))
             command = qemu.command(vm, call.run.root, volumes._replace(snap_to=socket))
+        if qemu.has_console_folder(call.run.root):
+            with suppress(OSError):  # it must not prevent the start
+                command += guest_events.record(call.run.root, qemu.user(vm))
         if read_by_journal():
             call.log(f"{vm.name}: {journal.STARTING_QEMU}")
         os.dup2(2, 1)
@@ -188,6 +192,7 @@ def work(call: Call) -> int:
             return Exit.AGAIN
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)
+    check_snapshot_stays(local, vm)
     call.note_typed()
     status = start_guest(call, local, vm, may_pass_on=True)
     if status in (Exit.AGAIN, Exit.TIMEOUT) or kernel.is_frozen(vm.name):
@@ -197,8 +202,5 @@ def work(call: Call) -> int:
     return status
 
 
-DANGER = (
-    "a guest loses its snapshot if it starts on the other node. "
-    "With --unfinished it runs on partly overwritten disks."
-)
+DANGER = "with --unfinished, the guest runs on partly overwritten disks."
 main = on_either_node(Command("kc-vm-start", "Start a guest.", work, arguments, danger=DANGER))

@@ -1,6 +1,7 @@
-"""Report a guest whose QEMU has died, although systemd has started it again within seconds."""
+"""Report a guest that has crashed, although it runs again: systemd has restarted its QEMU, or it has rebooted."""
 
 import re
+from collections import Counter
 from contextlib import suppress
 
 from kisscluster.base import clock
@@ -10,6 +11,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.hypervisor import guest_events
 from kisscluster.monitoring.notify.flap_counter import Series
 
 SHOWN = 25 * 3600  # seconds after the last crash; so a nightly one stays a single alarm
@@ -25,19 +27,31 @@ def restarts(text: str) -> dict[str, int]:
     return out
 
 
-def record(call: Call, local: LocalNode) -> None:
-    """Only a guest that runs here counts: a cancelled migration also ends its target's QEMU with an error.
+def counted(old: Series, restarted: int, rebooted: int, now: int) -> Series:
+    """`restarted` is systemd's counter, whose last value is the record's text. `rebooted`: the new crashes in QEMU.
 
     systemd resets its counter at each start that is no restart, so that ends the record.
     """
+    before = int(old.text) if old.text.isdecimal() else old.seen  # 0.10 has the guest's name there
+    if restarted < before:
+        old, before = Series(), 0
+    return old.counted(old.seen + restarted - before + rebooted, now)._replace(text=str(restarted))
+
+
+def record(call: Call, local: LocalNode) -> None:
+    """Only a guest that runs here counts: a cancelled migration also ends its target's QEMU with an error."""
     shown = call.runner.query("systemctl", "show", "--property=Id,NRestarts", "kc-vm@*.service")
     if shown.status:
         return
     records = {}
     for name, number in restarts(shown.stdout).items():
-        if number and local.run.has(Run.RUNNING / name):
-            line = local.run.read(Run.CRASHED / name)
-            records[name] = str((Series.parse(line) or Series()).counted(number, int(clock.wall()))._replace(text=name))
+        if local.run.has(Run.RUNNING / name):
+            events = Counter[str]() if call.dry else guest_events.take_crashes(local.run, name)
+            for words in events:
+                call.log(f"{name}: {words}")
+            old = Series.parse(local.run.read(Run.CRASHED / name)) or Series()
+            if (new := counted(old, number, events.total(), int(clock.wall()))).seen:
+                records[name] = str(new)
     with suppress(OSError):  # kc-status reports an unwritable folder
         call.write_folder(local.run, Run.CRASHED, records)
 

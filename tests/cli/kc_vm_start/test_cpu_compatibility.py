@@ -13,6 +13,7 @@ from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import kvm_cpu
 from tests.cli.node import FakeNode
+from tests.cli.situations import make_healthy
 
 MINE, THEIRS, UNKNOWN = CpuFeatures(25, 1, 1, 0b1110), CpuFeatures(23, 49, 0, 0b0111), 1 << 60
 SAFE = "node = node1\nmemory = 64\ncpus = 2\nbridge = br0\nhardware = 4\ncpu = x86-64-v3\n"
@@ -114,3 +115,16 @@ def test_guest_with_the_host_processor_cannot_migrate_between_different_processo
     assert why("hardware = 1").endswith(": cpu = x86-64-v2 suits both"), "its devices would move"
     node.facts({"processor": "New, x86-64-v4, GenuineIntel 2"})
     assert why().endswith("in their flags, probably after a kernel or microcode update: cpu = x86-64-v4 suits both")
+
+
+@pytest.mark.parametrize(("there", "line", "is_refused"), [
+    ("7.2.22", "", True), ("10.1.0", "", True), ("10.0.2", "", False), ("7.2.22", "cpu = x86-64-v3", False)])
+def test_guest_with_the_host_processor_cannot_migrate_between_releases_of_qemu(
+        node: FakeNode, there: str, line: str, is_refused: bool) -> None:
+    make_healthy(node)
+    (node.etc / "vm/web1.conf").write_text(f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\n{line}\n")
+    processor = "AMD EPYC, x86-64-v3, AuthenticAMD 12345678"
+    node.facts({"local/processor": processor, "processor": processor, "local/qemu": "10.0.13", "qemu": there})
+    done = node.call("kc-migrate", "--no-wait", "web1")
+    assert (done.returncode, "cpu = x86-64-v3 suits both" in done.stderr) == (is_refused, is_refused), done.stderr
+    assert (node.run / "local/outgoing/web1").exists() != is_refused

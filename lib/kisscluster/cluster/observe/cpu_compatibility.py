@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from kisscluster.base.config import Vm
+from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import CpuFeatures, Processor, common
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run, Var
@@ -55,8 +56,10 @@ def cpu_mismatch(local: LocalNode, vm: Vm) -> str:
         return _lost_features(local, vm.name)
     # The peer's CPU comes from a saved file, because a rebooting peer reports nothing for a while.
     mine, theirs = (Processor.parse(local.run.read(name)) for name in (Run.PROCESSOR, Run.KEPT_PROCESSOR))
-    if not mine.name or not theirs.name or mine == theirs:
+    if not mine.name or not theirs.name:
         return ""
+    if mine == theirs:
+        return _other_qemu(local, mine.level)
     level = common(mine, theirs)
     both = f"the nodes' processors differ ({mine.name}, {mine.level}; {theirs.name}, {theirs.level})"
     if mine.name == theirs.name:
@@ -64,6 +67,15 @@ def cpu_mismatch(local: LocalNode, vm: Vm) -> str:
     if level and vm.hardware in PROTECTED and local.run.has(Run.KEPT_KVM):
         return f"{both}: cpu = {level} and hardware = {PROTECTED[vm.hardware]} suit both"
     return f"{both}: cpu = {level} suits both" if level else both
+
+
+def _other_qemu(local: LocalNode, level: str) -> str:
+    """`host` gives a guest each flag that its QEMU knows, so two releases show it different processors."""
+    mine, theirs = (".".join((local.run.read(name) or "").split(".")[:2]) for name in (Run.QEMU, Run.KEPT_QEMU))
+    if not mine or not theirs or mine == theirs:
+        return ""
+    both = f"cpu = host differs between the nodes' QEMU {mine} and {theirs}"
+    return f"{both}: cpu = {level} suits both" if level in LEVELS else both
 
 
 def _lost_features(local: LocalNode, name: str) -> str:

@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.base.finding import finding
 from tests.cli.drbd_states import FAILED_FROZEN, PRIMARY, PRIMARY_ALONE
-from tests.cli.node import DEAD, HEALTHY, status, until, within
+from tests.cli.node import DEAD, HEALTHY, put, status, until, within
 from tests.cli.notifier import Notifier
 from tests.cli.situations import make_healthy
 
@@ -288,3 +289,18 @@ def test_deleted_backup_setting_is_notified_again_each_week(notifier: Notifier) 
         for file in records:
             file.write_text(re.sub(r"\bat=\d+", f"at={time.time() - days * 86400:.0f}", file.read_text()))
         assert [text.split("|")[:3] for text in notifier.after_a_while()] == [["wrong", "warning", "web1"]] * messages
+
+
+def test_subject_names_the_missing_disk(notifier: Notifier) -> None:
+    missing = str(finding("disk:no_volume", "vg0/web1"))
+    notifier.node.facts({f"peer/local/unready/{vm}": missing for vm in ("web1", "web2")})
+    (message,) = notifier.after_a_while()
+    assert "could not start on node2: its disk is missing" in message.splitlines()[1]
+
+
+def test_snapshot_that_a_reboot_has_ended_is_one_warning_and_no_problem(notifier: Notifier) -> None:
+    node = notifier.node
+    put(node.lib / "snapshot/web1", f"{time.time() - 600:.0f} kept {node.lib}")
+    (message,) = notifier.after_a_while() + notifier.after_a_while()
+    assert message.startswith("wrong|warning|web1|kc-snapshot --delete web1\n") and "is void" in message
+    assert node.call("kc-status", "--quiet").returncode == 0

@@ -188,7 +188,7 @@ def work(call: Call) -> int:
         check_firewall(call, local)
         crashes.record(call, local)
         config, seen, moment = local.config, look(local), int(clock.wall())
-        now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
+        now = alarms_of(seen.notified, seen.node, config.me.name, config.peer.name)
         age_causes(call, local, now, moment)
         sent = read_sent(local)
         again = repeated(now, sent, moment)

@@ -9,6 +9,8 @@ MAX_CAUSE = 120  # characters; with the rest of its subject, that fits into a te
 WORD = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\])+""")
 PARTS = ("&&", "||", ";")
 JOINTS = (*PARTS, "|")
+# Words that name no cause stay in one clause with what follows them
+NO_CAUSE = re.compile(r"(it was|not running|could not (start|be tried) on [^:;]+):$")
 
 
 def wrapped(text: str, label: str = "") -> list[str]:
@@ -31,7 +33,9 @@ def wrap_command(command: str) -> list[str]:
 
 def shortened(text: str, room: int, least: int = 1) -> str:
     """Drop clauses from the end until the text fits. The first `least` clauses name the cause, and stay."""
-    clauses = re.split(r"(?<=[:;]) (?!it was: )(?<!it was: )(?<!not running: )", text)  # those words name no cause
+    clauses: list[str] = []
+    for clause in re.split(r"(?<=[:;]) (?!it was: )", text):
+        clauses.append(f"{clauses.pop()} {clause}" if clauses and NO_CAUSE.search(clauses[-1]) else clause)
     while len(clauses) > least and len(" ".join(clauses)) > room:
         clauses.pop()
     out = " ".join(clauses).rstrip(":;")

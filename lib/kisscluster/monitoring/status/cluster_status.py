@@ -52,7 +52,7 @@ class Overview(NamedTuple):
     decision: Decision
     vms: list[GuestRow]
     problems: list[Problem]
-    remarks: list[Problem]  # shown, but they cause no alarm
+    remarks: list[Problem]  # shown, but they do not change the exit status
     defined: dict[str, Vm]
     power: dict[str, str]  # by node: mains, battery, low or unknown
     resyncs: resync.Resyncs
@@ -64,6 +64,11 @@ class Overview(NamedTuple):
         found = without_consequences(self.problems) + self.remarks
         last = ("standby:on", "unfit:standby") if any(item.topic in ("disk", "resync") for item in found) else ()
         return sorted(found, key=lambda item: (item.key != "drill:running", item.key in last))
+
+    @property
+    def notified(self) -> list[Problem]:
+        """A lost snapshot leaves the pair healthy, but its owner may still count on the rollback."""
+        return self.problems + [item for item in self.remarks if item.topic == "snapshot"]
 
     @property
     def links(self) -> dict[str, str]:

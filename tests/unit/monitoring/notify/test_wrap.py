@@ -26,6 +26,6 @@ def test_texts_are_wrapped_and_shortened_to_their_width() -> None:
     assert shortened("web1: not running: its QEMU failed; and more", 30, 2) == "web1: not running: its QEMU failed"
     recovered = "web1 recovered after 2 minutes; it was: "
     long = f"{recovered}could not start on either node: it needs /dev/kvm"
-    assert shortened(long, 60) == f"{recovered}could not start on either node"
+    assert shortened(long, 60) == long
     assert shortened("web1: not running", 17) == "web1: not running" and shortened("x" * 500, 20) == "x" * 117 + "..."
     assert shortened("node1: the ping address does not answer: 5 times", 30, 2).endswith("does not answer")

@@ -175,8 +175,11 @@ def test_commands_warn_an_ordinary_user_that_their_output_is_incomplete_without_
         folder.mkdir(parents=True)
     journal.touch(0o640)
     libvirt.chmod(0o700)
-    assert "most of its journal is missing here" in node.as_anybody("kc-log").stderr
-    assert "missing" not in node.call("kc-log").stderr
+    sample = Path(__file__).parents[2] / "samples/journal"
+    node.answer("journalctl", "-q", f"echo '{sample.read_text().splitlines()[0]}'")
+    seen, known = (call("kc-log", "--since", "2026-12-21") for call in (node.as_anybody, node.call))
+    assert "most of its journal is missing here" in seen.stderr and "boots" not in seen.stdout
+    assert "missing" not in known.stderr and "the node boots" in known.stdout
     assert "not known: libvirt" in node.as_anybody("kc-doctor").stdout
     assert "libvirt" not in node.call("kc-doctor").stdout
 

@@ -25,6 +25,7 @@ PARSER_FILES = (
     "config_keys.py",
     "config_parser.py",
     "config_text.py",
+    "spellings.py",
     "cpu_levels.py",
     "definition_text.py",
     "state.py",

@@ -15,6 +15,7 @@ from kisscluster.base.config_checks import CHECKS
 from kisscluster.base.config_keys import Key
 from kisscluster.base.config_text import COMMAND_KEYS, LARGEST, SECRET, SHELL_KEYS, UNREAD, as_text, mistake, short
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.spellings import usual
 
 PARSE_TIMEOUT = 1.0  # CPU seconds per file; a normal file takes milliseconds
 MAX_ERRORS = 10  # reported per file
@@ -134,6 +135,7 @@ def parse(file: str, text: bytes, spec: list[str], keys: Mapping[str, Key]) -> t
         hidden = value is not None and (path[-1] in COMMAND_KEYS or path[-1] not in keys)
         return mistake(file, "/".join(path[:-1]), path[-1], SECRET if hidden else value, expected)
 
+    found.update(usual({key: raw[key] for key in found.scalars}, keys))
     result = found.validate(VALIDATOR, preserve_errors=True)
     undecodable = list(_undecodable(raw))
     errors = [describe(path, "text in UTF-8") for path in undecodable]

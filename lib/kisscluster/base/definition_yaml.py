@@ -8,7 +8,9 @@ from typing import Any
 
 import yaml
 
+from kisscluster.base.config import VM
 from kisscluster.base.config_text import as_text, contents
+from kisscluster.base.spellings import usual
 
 MAX_DEPTH = 5  # of untrusted text; the lists of `cloud_init` are that deep
 HINTS = {
@@ -132,5 +134,5 @@ def read_text(file: str) -> str:
 def read_keys(file: str) -> dict[Any, Any]:
     """The keys of one of this pair's definitions. A missing or invalid file has none."""
     with suppress(ValueError):
-        return parse(read_text(file))[0]
+        return usual(parse(read_text(file))[0], VM)
     return {}

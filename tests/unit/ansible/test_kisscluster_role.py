@@ -1,6 +1,7 @@
 """The role `kisscluster`: the product accepts the files that it writes, and its checks refuse unfit nodes."""
 
 import os
+import re
 import shlex
 import subprocess
 from pathlib import Path
@@ -233,3 +234,36 @@ def test_backup_password_that_is_no_text_is_refused_unless_a_node_has_one(
     environment.filters["extract"] = lambda *_: on_node
     variables = {"kisscluster_backup_password": password, "kisscluster_installed": ["node1"]}
     assert all(environment.compile_expression(condition)(variables) for condition in task["when"]) == refused
+
+
+def test_installation_writes_words_in_lower_case(tmp_path: Path) -> None:
+    """The last release reads no other."""
+    written(tmp_path, kisscluster_failback="Manual", kisscluster_backup="No")
+    assert {"failback = manual", 'backup   = "no"'} <= set((tmp_path / "kisscluster.conf").read_text().splitlines())
+
+
+def test_each_use_of_a_word_from_the_inventory_ignores_its_case() -> None:
+    words = "|".join([*yaml.safe_load((ROLE / "vars/main.yml").read_text())["kisscluster_words"], "upgrade_reboot"])
+    use = re.compile(rf"\b({words})\b(?!:| to tcg)(?!( \| default\('auto'\))? \| lower)")
+    files = [file for part in ("tasks", "vars", "templates") for file in ROLE.parent.glob(f"*/{part}/*")]
+    assert not [line for file in files for line in file.read_text().splitlines() if use.search(line)]
+
+
+WORDS_PLAY = """\
+- hosts: all
+  gather_facts: false
+  vars_files: [{role}/defaults/main.yml, {role}/vars/main.yml]
+  tasks: [import_tasks: {role}/tasks/check_words.yml]
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("word", "status"), [("TCG", 0), ("xen", 2)])
+def test_installation_refuses_only_an_unknown_word(tmp_path: Path, word: str, status: int) -> None:
+    (tmp_path / "play.yml").write_text(WORDS_PLAY.format(role=ROLE))
+    options = ["-i", "node1,", "-c", "local", "-e", f"kisscluster_accel={word} kisscluster_network=Leave"]
+    done = subprocess.run([tool("ansible-playbook"), *options, "play.yml"], cwd=tmp_path, capture_output=True,
+                          text=True, stdin=subprocess.DEVNULL,
+                          env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+    assert done.returncode == status, done.stdout + done.stderr
+    assert ("kisscluster_accel is xen: expected one of kvm, tcg" in done.stdout) == bool(status)

@@ -65,8 +65,7 @@ argument_specs:
       kisscluster_failback:
         type: str
         default: migrate
-        choices: [migrate, restart, manual]
-        description: How guests return to their home node when it is back.
+        description: How guests return to their home node when it is back. One of migrate, restart and manual.
       kisscluster_failback_after:
         type: float
         default: 600
@@ -145,8 +144,7 @@ argument_specs:
       kisscluster_network:
         type: str
         default: leave
-        choices: [networkd, ifupdown, leave]
-        description: What configures the networks. Choose leave if you have set up the bridge and the addresses yourself.
+        description: What configures the networks, networkd or ifupdown. Choose leave if you have set up the bridge and the addresses yourself.
       kisscluster_production_interface:
         type: str
         default: ""
@@ -214,13 +212,11 @@ argument_specs:
       kisscluster_resync_checksums:
         type: str
         default: auto
-        choices: [auto, always, never]
-        description: Whether a resync sends only the blocks whose checksums differ. With auto, that is turned on where it is faster.
+        description: Whether a resync sends only the blocks whose checksums differ, always or never. With auto, that is turned on where it is faster.
       kisscluster_accel:
         type: str
         default: kvm
-        choices: [kvm, tcg]
-        description: With tcg the nodes need no hardware virtualisation, but guests are very slow.
+        description: Either kvm or tcg. With tcg the nodes need no hardware virtualisation, but guests are very slow.
       kisscluster_watchdog:
         type: int
         default: 30

@@ -4,6 +4,9 @@
 - name: Check that no release is skipped
   ansible.builtin.import_tasks: check_version.yml
 
+- name: Check the words from fixed lists
+  ansible.builtin.import_tasks: check_words.yml
+
 - name: Check that the run covers exactly two nodes
   ansible.builtin.assert:
     that:
@@ -84,11 +87,11 @@
   ansible.builtin.assert:
     that:
       - kisscluster_production in kisscluster_local
-      - kisscluster_network != 'leave' or kisscluster_storage in kisscluster_local
+      - kisscluster_network | lower != 'leave' or kisscluster_storage in kisscluster_local
       - kisscluster_local | intersect(kisscluster_all_addresses | difference(kisscluster_own_addresses)) | length == 0
     fail_msg: >-
       This machine has {{ kisscluster_local | join(', ') }}. It must have the production address
-      {{ kisscluster_production }}{{ ' and the storage address ' ~ kisscluster_storage if kisscluster_network == 'leave' }},
+      {{ kisscluster_production }}{{ ' and the storage address ' ~ kisscluster_storage if kisscluster_network | lower == 'leave' }},
       and neither an address of its peer nor kisscluster_ping. Is {{ inventory_hostname }} the machine you mean?
     quiet: true
   vars:
@@ -99,7 +102,7 @@
 
 - name: Check the networks
   ansible.builtin.include_tasks: check_network.yml
-  when: kisscluster_network != 'leave'
+  when: kisscluster_network | lower != 'leave'
 
 - name: Ping the ping address
   ansible.builtin.command: ping -q -c 3 -i 0.3 -W 2 {{ kisscluster_ping }}
@@ -143,7 +146,7 @@
 
 - name: Check for hardware virtualisation
   ansible.builtin.assert:
-    that: kisscluster_accel == 'tcg' or kisscluster_cpu.rc == 0
+    that: kisscluster_accel | lower == 'tcg' or kisscluster_cpu.rc == 0
     fail_msg: >-
       This machine has no hardware virtualisation: enable VT-x or SVM in its firmware. For a test setup with
       very slow guests, set kisscluster_accel to tcg.

@@ -14,7 +14,7 @@
     kisscluster_hash: >-
       {{ {'always': true, 'never': false,
           'auto': kisscluster_hashed is any or kisscluster_hashing.results | map(attribute='faster') is all}
-         [kisscluster_resync_checksums | default('auto')] }}
+         [kisscluster_resync_checksums | default('auto') | lower] }}
   when: kisscluster_hashed != [kisscluster_hash | bool] * 2
   block:
     - name: Set the checksums of resyncs on both nodes

@@ -3,6 +3,8 @@
 - name: Check that no release is skipped
   ansible.builtin.include_tasks: check_version.yml
   when: kisscluster_version_checks is not defined
+- name: Check the words from fixed lists
+  ansible.builtin.import_tasks: check_words.yml
 - name: Set the host names
   ansible.builtin.import_tasks: names.yml
 - name: Install the packages

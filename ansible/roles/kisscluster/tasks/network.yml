@@ -4,7 +4,7 @@
   when: kisscluster_version_checks is not defined
 
 - name: Set up the networks
-  when: kisscluster_network != 'leave'
+  when: kisscluster_network | lower != 'leave'
   block:
     - name: Check the networks
       ansible.builtin.include_tasks: check_network.yml
@@ -16,7 +16,7 @@
         install_recommends: false
         cache_valid_time: 3600
       when:
-        - kisscluster_network == 'ifupdown'
+        - kisscluster_network | lower == 'ifupdown'
         - kisscluster_network_plan.lacks_ifupdown
         - not ansible_check_mode
 

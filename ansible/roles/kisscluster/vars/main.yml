@@ -61,7 +61,7 @@ kisscluster_cable: >-
 
 # For the module kisscluster.pair.network, which reads empty values from the machine
 kisscluster_network_request:
-  manager: "{{ kisscluster_network }}"
+  manager: "{{ kisscluster_network | lower }}"
   ping: "{{ kisscluster_ping }}"
   bridge: "{{ kisscluster_bridge }}"
   bridges: "{{ kisscluster_bridges }}"
@@ -86,4 +86,11 @@ kisscluster_pvs: >-
 kisscluster_wanted_pvs: "{{ kisscluster_real_disks.results | map(attribute='stdout') | list }}"
 
 kisscluster_kvm: "{{ 'kvm_amd' if kisscluster_cpu.stdout == 'svm' else 'kvm_intel' }}"
-kisscluster_modules: "{{ ['drbd'] + ([kisscluster_kvm] if kisscluster_accel == 'kvm' else []) }}"
+kisscluster_modules: "{{ ['drbd'] + ([kisscluster_kvm] if kisscluster_accel | lower == 'kvm' else []) }}"
+
+# For tasks/check_words.yml
+kisscluster_words:
+  kisscluster_failback: [migrate, restart, manual]
+  kisscluster_network: [networkd, ifupdown, leave]
+  kisscluster_resync_checksums: [auto, always, never]
+  kisscluster_accel: [kvm, tcg]

@@ -11,8 +11,9 @@ argument_specs:
       upgrade_reboot:
         type: str
         default: always
-        choices: [always, needed]
-        description: With needed, a node reboots only for a new kernel or /run/reboot-required, and is skipped if it has nothing to upgrade.
+        description: >-
+          Either always or needed. With needed, a node reboots only for a new kernel or /run/reboot-required, and is skipped
+          if it has nothing to upgrade.
       upgrade_drill:
         type: bool
         description:

@@ -20,11 +20,12 @@
       A node has kisscluster_missing, so the guests have nowhere to go. Upgrade with apt, and reboot when they may stop.
     quiet: true
 
-- name: Check kisscluster_resync_checksums
-  ansible.builtin.assert:
-    that: kisscluster_resync_checksums | default('auto') in ['auto', 'always', 'never']
-    fail_msg: "kisscluster_resync_checksums is {{ kisscluster_resync_checksums | default('') }}: expected auto, always or never."
-    quiet: true
+- name: Check the words from fixed lists
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/check_words.yml
+  vars:
+    kisscluster_words:
+      upgrade_reboot: [always, needed]
+      kisscluster_resync_checksums: [auto, always, never]
 
 - name: Read the node's boot ID
   ansible.builtin.command: cat /proc/sys/kernel/random/boot_id

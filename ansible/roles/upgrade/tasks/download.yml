@@ -8,7 +8,7 @@
       - "Would upgrade: {{ upgrade_packages | join(' ') | default('nothing', true) }}"
       - "Would install {{ upgrade_deb if upgrade_has_deb | bool else 'no kisscluster package file' }}"
       - "Would add al-extents and max-buffers to /etc/drbd.d/global_common.conf, unless they are set"
-      - "Would reboot{{ ', if the upgrade requires it' if upgrade_reboot == 'needed' and upgrade_due.rc != 0 else '' }}"
+      - "Would reboot{{ ', if the upgrade requires it' if upgrade_reboot | lower == 'needed' and upgrade_due.rc != 0 else '' }}"
       - "Would {{ 'reset the node in a drill instead, if that is possible' if upgrade_drills | bool else 'run no drill' }}"
       - "Would wait until kc-status lists no problem on either node"
   changed_when: true

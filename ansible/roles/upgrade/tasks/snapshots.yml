@@ -11,7 +11,7 @@
   ansible.builtin.include_tasks: look.yml
   when:
     - upgrade_snapshots | length > 0
-    - upgrade_reboot == 'needed'
+    - upgrade_reboot | lower == 'needed'
     - upgrade_simulated is not defined
 
 - name: Refuse to void a snapshot

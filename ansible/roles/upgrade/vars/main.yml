@@ -23,8 +23,8 @@ upgrade_packages: >-
 upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[0-9]') | list }}"
 upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is changed) or upgrade_newer.rc | default(1) == 0 }}"
 upgrade_has_work: >-
-  {{ upgrade_reboot == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
-upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
+  {{ upgrade_reboot | lower == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
+upgrade_reboots: "{{ upgrade_reboot | lower == 'always' or upgrade_due.rc == 0 }}"
 
 # The result of the kc-drill that knows the outcome
 upgrade_drilled: "{{ upgrade_drill_ended if upgrade_drill_begun.rc == 0 else upgrade_drill_begun }}"

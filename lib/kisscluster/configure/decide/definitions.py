@@ -10,6 +10,7 @@ from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
 from kisscluster.base.config_parser import no_such_key
 from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, are_disks, is_absent, size_of, skip_mistake
+from kisscluster.base.spellings import FORMATS, usual
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.configure.decide import cloud_init, conf_text, reserved
@@ -19,7 +20,6 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_
 IMAGE_KEYS = ("import", *(extra.image_key for extra in EXTRA_VOLUMES.values()))
 OWN_KEYS = ("state", "disks", "pool", "iso", "remove_disks", "was", *IMAGE_KEYS)  # beside those of vm/NAME.conf
 REQUIRED = ("node", "memory", "cpus", "bridge", "disks")
-FORMATS = ("raw", "qcow2", "vmdk", "vdi", "vhdx", "vpc", "qed", "qcow")  # of qemu-img(1)
 EXTRA_SIZE = 4 * MIB
 OWN_FILE = "expected only in the file of the guest that is to be removed"
 ABSOLUTE = "expected a file's absolute path on the home node"
@@ -164,7 +164,7 @@ class Definition:
             except ValueError as error:
                 yield self.error(f"key {key}, value {error}", key)
         if self.values.get("vnc") and not DISPLAY.fullmatch(str(self.values["vnc"])):
-            yield self.wrong("vnc", "expected socket, or an address such as 127.0.0.1:1")
+            yield self.wrong("vnc", "expected socket, no, or an address such as 127.0.0.1:1")
         for key in ("mac", "backup_at"):
             if any(isinstance(one, int) for one in self.listed(key)):
                 yield self.error(f"key {key}: YAML reads the value as a number: put it in quotes", key)
@@ -243,7 +243,7 @@ class Folder:
         guests = 0
         for path in paths:
             own, doubts = self._read(path)
-            values = {"pool": self.request.pool, **common, **own}
+            values = usual({"pool": self.request.pool, **common, **own}, VM)
             inherited = common.keys() - own.keys()
             of_defaults = {key: why for key, why in unsure.items() if key.partition(".")[0] in inherited}
             doubts = {**_port_as_display(values), **of_defaults, **doubts}

@@ -120,6 +120,7 @@ def live(site: Site) -> dict[str, list[str]]:
     site.define("fax", "state: absent\n")
     site.define("wiki", "state: absent\nremove_disks: true\n")
     site.type(f"cd {DEFINITIONS}/vm && git mv post.yml mail.yml && echo 'was: post' >> mail.yml && kc-configure")
+    site.type("kc-vm-start mail")
     site.define("wiki", "node: node1\n")
     site.type("kc-configure")
     site.await_running(RUNNING)

@@ -103,6 +103,7 @@ def rename(pair: ContainerPair, serial: Serial, definitions: Path, play: Callabl
         file.write("was: shop\n")
     serial.name = "shop-01.example.com"
     play()
+    pair.run("node1", f"kc-vm-start {serial.name}", timeout=60)
     assert int(serial.wait(r"^finds ok (\d+)$", "node1", since)[1]) >= last > 0
     assert serial.wait("firmware keeps .*", "node1", since)[0] == kept
     pid = "$(cat /run/kisscluster/vm/shop-01.example.com/pid)"

@@ -125,6 +125,7 @@ def rename_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     for node in NODES:
         cluster.run(node, f"mkdir -p {ids} && echo {restored} > {ids}/web3")
     assert_succeeded(play())
+    cluster.run("node1", "test ! -e /run/kisscluster/local/running/Web-03.example && kc-vm-start Web-03.example", 60)
     cluster.wait(lambda: counter(cluster, "node2", "web3") > count, 30, "it runs under its new name")
     assert restored.split()[2] in cluster.run("node1", "kc-monitor Web-03.example qmp query-vm-generation-id").stdout
     assert len(before) == 2 and hardware(cluster, "node1", "Web-03.example") == before
@@ -134,6 +135,7 @@ def rename_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     (definitions / "vm/Web-03.example.yml").unlink()
     write(definitions, "shop", "node: node1\ndisks: [5M]\nwas: Web-03.example\n")
     assert_succeeded(play())
+    cluster.run("node1", "kc-vm-start shop", 60)
     cluster.wait(lambda: hardware(cluster, "node1", "shop") == before, 30, "it has another name again")
 
 

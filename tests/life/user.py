@@ -75,6 +75,7 @@ class User(Judge):
     def rename(self, name: str, new: str) -> None:
         if guest := self._move_file(name, new):
             self._configure({new: guest})
+            self.start(new)
 
     def put_aside(self, name: str, new: str) -> None:
         """One edit renames and retires a guest, and defines a new one under its name."""

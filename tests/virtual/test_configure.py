@@ -74,14 +74,16 @@ def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site
     for name in "abc":
         site.define(name, IMPORT)
     site.apply()
+    site.define("a", "disks: [3M, 1M]\n")
+    assert site.apply() == ["a: disk 0 grown to 3M"]
     site.define("a", "disks: [3M, 1M, 1M]\n")
     (site.folder / "vm/b.yml").unlink()
     site.define("shop", f"{IMPORT}was: b\n")
     site.define("c", "state: absent\n")
     assert site.apply() == [
-        "a: new empty disk 2, disk 0 grown to 3M",
+        "a: new empty disk 2",
         "c: removed, its disks are kept",
-        "shop: renamed from b",
+        "shop: renamed from b, stays stopped until: kc-vm-start shop",
     ]
     site.nodes.both("lvextend --size +1M vg1/c", SLOW)  # its meta-data are no longer at its end
     site.define("c", IMPORT.replace("1M, ", "2M, "))

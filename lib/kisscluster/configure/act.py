@@ -28,7 +28,7 @@ from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.configure import disks, zeroing
+from kisscluster.configure import disks, unit_settings, zeroing
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
@@ -82,6 +82,10 @@ class Actor:
                 sync(os.path.dirname(state.path(planned_file(step.new))))
             case steps.HoldDown():
                 self._hold_down(step.guest)
+            case steps.KeepStopped():
+                set_flag(call, self.local, Flags.STOPPED / step.guest, True, steps.RENAMED)
+            case steps.MoveSettings():
+                unit_settings.rename(call, step.old, step.guest)
             case steps.ClearFlag():
                 set_flag(call, self.local, FlagName(step.name), False)
             case steps.Demote():

@@ -12,14 +12,14 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.permissions import is_public
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
-from kisscluster.base.state_types import VarFolder
+from kisscluster.base.state_types import FlagFolder, VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, seed_disk
-from kisscluster.configure.decide import stages
+from kisscluster.configure.decide import stages, steps
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
 from kisscluster.configure.decide.facts import Data, Image, Node, Request, Resource, Volume
 from kisscluster.configure.decide.numbers import Record, entry_errors
@@ -41,7 +41,9 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     states = kernel.read()
     node.resources = dict(_resources(call, node.name, states))
     node.marks, node.flags = _marks(local), _flags(local)
-    node.held = _held(local, node.flags)
+    texts = _texts(local, node.flags, Flags.UNFINISHED)
+    node.held = {name for name, text in texts.items() if text.partition(" ")[2] == CONFIGURE}
+    node.renamed = {name for name, text in _texts(local, node.flags, Flags.STOPPED).items() if text == steps.RENAMED}
     node.register = {name: local.state.read(Var.REGISTER / name) or "" for name in local.state.names(Var.REGISTER)}
     node.random = os.urandom(16).hex()
     node.unfinished = set(local.run.names(Run.CONFIGURE))
@@ -96,10 +98,10 @@ def _flags(local: LocalNode) -> set[str]:
     }
 
 
-def _held(local: LocalNode, flags: set[str]) -> set[str]:
-    names = (flag.removeprefix(Flags.UNFINISHED.prefix) for flag in flags if flag.startswith(Flags.UNFINISHED.prefix))
-    texts = {name: state_files.read_flag(local, Flags.UNFINISHED / name).text for name in names}
-    return {name for name, text in texts.items() if text.partition(" ")[2] == CONFIGURE}
+def _texts(local: LocalNode, flags: set[str], kind: FlagFolder) -> dict[str, str]:
+    """Of the flags of that kind that are set, by guest."""
+    names = (flag.removeprefix(kind.prefix) for flag in flags if flag.startswith(kind.prefix))
+    return {name: state_files.read_flag(local, kind / name).text for name in names}
 
 
 def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:

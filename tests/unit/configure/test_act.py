@@ -51,7 +51,7 @@ def grow_running(pair: Pair) -> Images:
 
 def grow_and_add(pair: Pair) -> Images:
     data = existing(pair)
-    change(pair, "old", "disks: [3M, 1M]\n")
+    change(pair, "old", "disks: [3M, 2M]\n")
     return {"old": {"/dev/vg0/old": data}}
 
 
@@ -60,6 +60,7 @@ def rename(pair: Pair) -> Images:
     for node in pair.nodes:
         node.mark("words/generation/old", "yes 1 the-id")
         node.mark("import.shop")  # of an earlier guest
+        put(node.file("/etc/systemd/system/kc-vm@old.service.d/limit.conf"), "IOWriteIOPSMax=/dev/drbd/by-res/old/0 9")
     change(pair, "shop", "was: old\n")
     return {"shop": {"/dev/vg0/old": data}}
 

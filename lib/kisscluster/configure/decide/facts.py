@@ -135,6 +135,7 @@ class Node:
     marks: set[str] = field(default_factory=set)  # the state files that exist
     flags: set[str] = field(default_factory=set)  # those that are set
     held: set[str] = field(default_factory=set)  # the guests that an earlier run keeps down, to remove a disk
+    renamed: set[str] = field(default_factory=set)  # the guests that have not started since they got their name
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD
     register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER

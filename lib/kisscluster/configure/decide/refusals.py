@@ -72,6 +72,20 @@ def _stop_first(name: str, node: Node) -> str:
     return f"{name} runs on {node.name}, and must be stopped for this change: kc-vm-stop {name}"
 
 
+def _inserted_disk(guest: Guest) -> Iterator[Error]:
+    """The list is longer, and a disk's size has moved to a later place. A disk that has grown never shrinks."""
+    volumes = [volume for volume in guest.volumes if volume in guest.record.disks]
+    if not guest.exists or volumes[-1].number not in guest.blank:
+        return
+    wanted = [guest.volume_size(volume) for volume in volumes]
+    for place, volume in enumerate(volumes):
+        disk = guest.home.disks.get(volume.path)
+        if disk and disk.size < wanted[place] and any(0 <= disk.size - size < disk.extent for size in wanted[place:]):
+            why = f"disks are known by their place, so disk {volume.number} would grow: expected a new disk at the end"
+            yield guest.definition.wrong("disks", f"{why}. To enlarge one disk and add another, apply each by itself")
+            return
+
+
 def _of_snapshot(guest: Guest) -> Iterator[Error]:
     """A snapshot needs the guest's name, and the number and sizes of its volumes."""
     definition = guest.definition
@@ -112,6 +126,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:
         errors += [guest.definition.wrong("was", why, guest.old_name) for why in _of_rename(guest, guest.old_name)]
+    errors += _inserted_disk(guest)
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]

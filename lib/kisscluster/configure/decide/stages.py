@@ -45,8 +45,15 @@ def mark(guest: Guest, node: Node) -> Iterator[Step]:
         yield steps.Mark(Var.IMPORT.of(guest.name), wanted)
     if guest.old_name:
         yield from _unmark(node, [Var.IMPORT], guest.old_name)
+    if _is_being_renamed(guest) and guest.name not in node.renamed:
+        yield steps.KeepStopped()
     if _must_stay_down(guest) and guest.name not in node.held:
         yield steps.HoldDown()
+
+
+def _is_being_renamed(guest: Guest) -> bool:
+    """Once a node has defined the new name, the guest may have been started."""
+    return bool(guest.old_name) and guest.exists and not any(guest.name in node.confs for node in guest.nodes)
 
 
 def _must_stay_down(guest: Guest) -> bool:
@@ -62,6 +69,7 @@ def release(guest: Guest, node: Node) -> Iterator[Step]:
         for kind in MOVED_BY_RENAME:
             if kind + old in node.marks:
                 yield steps.MoveMark(kind + old, kind + guest.name)
+        yield steps.MoveSettings(old)
         yield steps.Release(old)
     if guest.definition.absent and (guest.name in node.confs or guest.name in node.resources):
         kept = "" if guest.definition.values.get("remove_disks") else ", its disks are kept"
@@ -191,9 +199,15 @@ def pieces(guest: Guest) -> list[steps.CopyPiece]:
 
 
 def _starts(guest: Guest) -> bool:
-    """It is new under this name. kc-restore keeps a guest down until it has written the disks."""
+    """It is new. kc-restore keeps a guest down until it has written the disks."""
     new = not any(guest.name in node.confs or Flags.UNFINISHED / guest.name in node.flags for node in guest.nodes)
-    return new and not is_alone(guest.nodes)
+    return new and not is_alone(guest.nodes) and not _stays_stopped(guest)
+
+
+def _stays_stopped(guest: Guest) -> bool:
+    """A rename starts no guest. One with new disks is another guest, whatever an earlier one has left."""
+    has_flag = any(guest.name in node.renamed for node in guest.nodes)
+    return _is_being_renamed(guest) or (has_flag and 0 not in guest.blank and not guest.fills)
 
 
 def finish(guest: Guest, node: Node) -> Iterator[Step]:
@@ -210,13 +224,14 @@ def define(guest: Guest, node: Node) -> Iterator[Step]:
 
 def _define_words(guest: Guest, node: Node) -> str:
     if not any(guest.name in one.confs for one in guest.nodes):
+        stays = f", stays stopped until: kc-vm-start {guest.name}" if _stays_stopped(guest) else ""
         if guest.old_name:
-            return f"renamed from {guest.old_name}"
+            return f"renamed from {guest.old_name}{stays}"
         is_reused = "deletion" in guest.record.kept and not guest.definition.values.get("identity")
         own = f" (with another UUID than the earlier {guest.name})" if is_reused else ""
         if guest.fills:
             return f"created from {guest.definition.copies[0].file}{own}"
-        return f"created{own}" if 0 in guest.blank else "created on its existing disks"
+        return f"created{own}" if 0 in guest.blank else f"created on its existing disks{stays}"
     old, new = managed(guest.name, node), parsed(guest.name, guest.conf, node)
     words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
     if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):

@@ -4,6 +4,8 @@ from dataclasses import dataclass, field
 
 from kisscluster.configure.decide.facts import Volume
 
+RENAMED = "renamed"  # the text of the flag `stopped` after a rename
+
 
 def note(guest: str, volume: int | None = None) -> str:
     """The name in Node.unfinished of a guest's Attach, or of a volume's Grow."""
@@ -35,6 +37,18 @@ class MoveMark(Step):
 @dataclass
 class HoldDown(Step):
     """Set the flag `unfinished`, so that neither node starts the guest while their volumes differ."""
+
+
+@dataclass
+class KeepStopped(Step):
+    """Set the flag `stopped` for a guest's new name. Its text outlasts an interrupted rename."""
+
+
+@dataclass
+class MoveSettings(Step):
+    """Give a renamed guest's unit the settings of the old one."""
+
+    old: str
 
 
 @dataclass

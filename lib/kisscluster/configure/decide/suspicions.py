@@ -10,7 +10,6 @@ MOVE = "/usr/share/doc/kisscluster/move-disks.md"
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
-    yield from _inserted_disk(guest)
     yield from _removed_disks(guest)
     yield from _other_pool(guest)
     for copy in guest.definition.copies if guest.fills else ():
@@ -49,19 +48,3 @@ def _other_pool(guest: Guest) -> Iterator[str]:
         why = f"existing disks stay in {', '.join(pools)}, and only new ones go there. To move them, "
         why += f"keep their pool, and add the new disk to it: see {MOVE}"
         yield definition.at_source(definition.wrong("pool", why)).line
-
-
-def _inserted_disk(guest: Guest) -> Iterator[str]:
-    """The list is longer, and a disk's size has moved to a later place."""
-    volumes = [volume for volume in guest.volumes if volume in guest.record.disks]
-    if not guest.exists or volumes[-1].number not in guest.blank:
-        return
-    wanted = [guest.volume_size(volume) for volume in volumes]
-    for place, volume in enumerate(volumes):
-        disk = guest.home.disks.get(volume.path)
-        if disk and disk.size < wanted[place] and any(0 <= disk.size - size < disk.extent for size in wanted[place:]):
-            why = f"disks are known by their place: disk {volume.number} keeps its data and grows, "
-            why += f"and the new empty disk is number {volumes[-1].number}"
-            skips = ". Check backup_skip" if "backup_skip" in guest.definition.values else ""
-            yield guest.definition.wrong("disks", why + skips).line
-            return

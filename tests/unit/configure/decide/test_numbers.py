@@ -160,12 +160,40 @@ def test_renamed_guest_keeps_its_disks_its_identity_and_the_record_of_its_last_d
     if numbers_lost:
         (pair.folder / "numbers.yml").unlink()
     move(pair, "web1", "shop")
-    assert pair.apply() == ["shop: renamed from web1"] and not pair.node1.conf("web1")
+    assert pair.apply() == ["shop: renamed from web1, stays stopped until: kc-vm-start shop"]
+    assert not pair.node1.conf("web1")
     assert pair.numbers() == {"shop": before | {"identity": "web1", "was": "web1"}}
     move(pair, "shop", "Shop-2")
     pair.apply()
     assert "identity = web1\n" in pair.node2.conf("Shop-2") and list(pair.node2.up) == ["Shop-2"]
     assert (pair.node1.state / "past/compare.once/Shop-2").read_text().strip() == "1 0:8"
+
+
+def is_stopped(pair: Pair, name: str) -> bool:
+    flags = [node.state / f"words/stopped/{name}" for node in pair.nodes]
+    return all(flag.exists() and flag.read_text().startswith("yes") for flag in flags)
+
+
+@pytest.mark.parametrize("flag", ["yes 1", "no 2"], ids=["stopped", "powered off"])
+def test_renamed_guest_stays_stopped(pair: Pair, flag: str) -> None:
+    pair.define("web1")
+    pair.apply()
+    for node in pair.nodes:
+        node.mark("words/stopped/web1", flag)
+    move(pair, "web1", "shop")
+    pair.apply()
+    assert is_stopped(pair, "shop") and not pair.run().rounds
+
+
+def test_new_guest_starts_under_the_name_of_one_that_was_renamed_and_deleted(pair: Pair) -> None:
+    pair.define("web1")
+    pair.apply()
+    move(pair, "web1", "shop")
+    pair.apply()
+    for keys in ({"state": "absent", "remove_disks": True}, {}):
+        pair.define("shop", **keys)
+        pair.apply()
+    assert pair.node1.conf("shop") and not is_stopped(pair, "shop")
 
 
 def test_restoring_the_old_definition_cancels_a_rename_that_has_not_reached_the_nodes(pair: Pair) -> None:

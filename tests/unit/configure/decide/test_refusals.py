@@ -313,3 +313,12 @@ def test_snapshot_prevents_no_other_change(web: Pair) -> None:
     put(web.node1.run / "snapshot/web1", "0")
     web.define("web1", disks=["2M"], cpus=3)
     assert "cpus" in web.apply()[0]
+
+
+@pytest.mark.parametrize(("disks", "errors"), [("1M 5M 2M", 1), ("1M 2M 2M", 0), ("1M 5M 3M", 0), ("2M 2M", 0)])
+def test_only_a_disk_inserted_before_another_is_refused(pair: Pair, disks: str, errors: int) -> None:
+    pair.define("db", disks=["1M", "2M"])
+    pair.apply()
+    pair.define("db", disks=disks.split())
+    done = pair.run()
+    assert ["disk 1 would grow" in line for line in done.errors] == [True] * errors and bool(done.rounds) != errors

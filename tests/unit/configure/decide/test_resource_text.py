@@ -93,7 +93,7 @@ def test_hand_written_drbd_resource_is_rewritten_only_if_no_setting_is_lost(pair
     assert pair.refusal().endswith("this guest cannot be renamed")
     for node in pair.nodes:
         node.file(FILE).write_text(PLAIN)
-    assert pair.apply() == ["shop: renamed from web1"]
+    assert pair.apply() == ["shop: renamed from web1, stays stopped until: kc-vm-start shop"]
 
 
 def test_volume_that_was_added_to_a_hand_written_drbd_resource_needs_a_stopped_guest(pair: Pair) -> None:

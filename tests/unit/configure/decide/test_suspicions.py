@@ -10,14 +10,6 @@ import pytest
 from tests.unit.configure.model import Pair
 
 
-@pytest.mark.parametrize(("disks", "warnings"), [("1M 5M 2M", 1), ("1M 2M 2M", 0), ("1M 5M 3M", 0), ("2M 2M", 0)])
-def test_only_a_disk_inserted_before_another_causes_a_warning(pair: Pair, disks: str, warnings: int) -> None:
-    pair.define("db", disks=["1M", "2M"])
-    pair.apply()
-    pair.define("db", disks=disks.split(), backup_skip=[1])
-    assert ["disk 1 keeps its data" in note and "backup_skip" in note for note in pair.run().notes] == [True] * warnings
-
-
 @pytest.mark.parametrize(("content", "warnings"), [("qcow2", 1), ("vmdk", 1), ("raw", 0)])
 def test_image_of_another_format_that_is_named_raw_causes_a_warning(pair: Pair, content: str, warnings: int) -> None:
     file = f"{pair.base}/shop.img"

@@ -18,6 +18,17 @@ def test_kc_rollback_restores_the_disks_and_a_migration_invalidates_the_guests_s
     check_migration_voids_snapshot(cluster)
 
 
+def test_reboot_empties_a_node_that_has_a_snapshot(cluster: ContainerPair) -> None:
+    cluster.spoiled = True
+    cluster.run("node1", "kc-snapshot web1", 120)
+    boots = cluster.boots("node1")
+    cluster.run("node1", "systemctl reboot", check=False)
+    wait_for_writes(cluster, "node2")
+    cluster.wait(lambda: cluster.boots("node1") > boots, 240, "node1 is back")
+    void = "is void: the guest moved to the other node"
+    cluster.wait(lambda: void in cluster.run("node1", "kc-status", check=False).stdout, 120, "the snapshot is void")
+
+
 def generation(pair: ContainerPair, node: str) -> str:
     """The guest's generation ID, as its QEMU on that node reports it."""
     wait_for_writes(pair, node)

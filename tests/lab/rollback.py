@@ -57,16 +57,14 @@ def check_rollback(pair: Pair) -> float:
 
 
 def check_migration_voids_snapshot(pair: Pair) -> None:
-    """A snapshot blocks a typed move. It does not block that of a shutdown, and cannot be rolled back afterwards."""
+    """A snapshot blocks a typed move. It does not block the cluster's own, and cannot be rolled back afterwards."""
     snapshot(pair)
     for line in (f"kc-migrate {VM}", "kc-standby on"):
         refused = pair.run(HOME, line, TIMEOUT, check=False)
         assert refused.returncode == 107 and f"kc-snapshot --delete {VM}" in refused.stderr
-    boots = pair.boots(HOME)
-    pair.run(HOME, "systemctl reboot", check=False)
+    pair.run(HOME, "cd /run/kisscluster && echo yes 99 > local/standby && touch wake/failover", TIMEOUT)
     wait_for_writes(pair, other(HOME))
-    pair.wait(lambda: pair.boots(HOME) > boots, TIMEOUT, "the node is back")
-    pair.run(HOME, "until kc-status | grep 'is void'; do sleep 0.2; done", TIMEOUT)
+    pair.run(HOME, "kc-standby off", TIMEOUT)
     output = pair.run(HOME, "kc-status", TIMEOUT, check=False).stdout
     assert "is void: the guest moved to the other node" in output, output
     refused = pair.run(HOME, f"kc-rollback --yes {VM}", TIMEOUT, check=False)

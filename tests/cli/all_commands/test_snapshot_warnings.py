@@ -31,7 +31,8 @@ def test_command_changes_nothing_if_the_guest_would_leave_its_snapshot(
     node.facts(facts)
     before = node.snapshot()
     done = node.call(*line.split())
-    assert (done.returncode, "kc-snapshot --delete web1" in done.stderr) == (107 * is_refused, is_refused), done.stderr
+    assert done.returncode == (107 if is_refused else 0), done.stderr
+    assert ("kc-snapshot --delete web1" in done.stderr) == is_refused
     assert node.snapshot() == before
 
 

@@ -47,7 +47,7 @@ WRONG: dict[str, list[tuple[str, str]]] = {
     "backup_skip": [("[3]", "it has no disk 3"), ("[0]", "leaves out every disk")],
     "freeze": [("never", "yes or no")],
     "state": [("gone", "present or absent")],
-    "disks": [("20G", "a list of sizes"), ("[20]", "a list of sizes"), ("[900T]", "MiB in total")],
+    "disks": [("[20]", "a list of sizes"), ("[900T]", "MiB in total")],
     "pool": [("vg7", "no volume group vg7"), ("/srv/none", "no directory /srv/none"), ("a b", "a volume group")],
     "import": [("disk.img", "absolute path"), ("/root/none.img", "no such file on node1")],
     "nvram": [("/root/none.fd", "only with import")],

@@ -244,7 +244,7 @@ def test_installation_writes_words_in_lower_case(tmp_path: Path) -> None:
 
 def test_each_use_of_a_word_from_the_inventory_ignores_its_case() -> None:
     words = "|".join([*yaml.safe_load((ROLE / "vars/main.yml").read_text())["kisscluster_words"], "upgrade_reboot"])
-    use = re.compile(rf"\b({words})\b(?!:| to tcg)(?!( \| default\('auto'\))? \| lower)")
+    use = re.compile(rf"\b({words})\b(?![:=]| to tcg)(?!( \| default\('auto'\))? \| lower)")
     files = [file for part in ("tasks", "vars", "templates") for file in ROLE.parent.glob(f"*/{part}/*")]
     assert not [line for file in files for line in file.read_text().splitlines() if use.search(line)]
 

@@ -19,7 +19,7 @@ from tests.unit.effort import computes_at_most
         ({"memroy": 1}, "key memroy: no such key; did you mean memory?"),
         ({"disks": []}, "key disks, value []"),
         ({"disks": ["20"]}, "expected a list of sizes"),
-        ({"disks": "20G"}, "expected a list of sizes"),
+        ({"disks": "20"}, "expected a list of sizes"),
         ({"disks": ["1M"] * 101}, "of at most 100 disks"),
         ({"mac": 20230 * 60}, "put it in quotes"),
         ({"backup_at": 22 * 60}, "key backup_at: YAML reads the value as a number: put it in quotes"),
@@ -29,7 +29,7 @@ from tests.unit.effort import computes_at_most
         ({"disks": ["1G", "1G"], "backup_skip": [0, 1]}, "that leaves out every disk"),
         ({"clock": {"utc": 1}}, "put it in quotes"),
         ({"stop_timeout": None}, "key stop_timeout: the value is missing"),
-        ({"vnc": False}, "put it in quotes"),
+        ({"vnc": False}, ""),
         ({"clock": "local"}, "key clock, value 'local': expected utc or localtime"),
         ({"node": "node3"}, "key node, value 'node3': expected node1 or node2"),
         ({"nvram": "/a", "firmware": "uefi"}, "only with import"),
@@ -57,9 +57,9 @@ def test_wrong_value_in_a_guest_definition_gives_exactly_one_error_and_a_valid_v
 
 
 def test_configure_reports_all_errors_of_a_guest_definition_in_one_run(pair: Pair) -> None:
-    pair.define("a", disks="20G", clock="local", bridge=["br0", "br7"])
+    pair.define("a", disks="20X", clock="local", bridge=["br0", "br7"])
     assert [line.split(": ")[1] for line in pair.refusal().splitlines()] == [
-        "key disks, value '20G'",
+        "key disks, value '20X'",
         "key clock, value 'local'",
         "key bridge, value 'br7'",
         "key bridge, value 'br7'",

@@ -53,7 +53,7 @@ def test_changed_setting_only_rewrites_the_guest_configuration_and_is_reported_i
 
 
 def test_configure_reports_added_and_enlarged_disks_in_the_guests_line(web: Pair) -> None:
-    web.define("web2", memory="2G", disks=["2M", "1M"], tpm=True)
+    web.define("web2", memory="2G", disks=["2M", "2M"], tpm=True)
     assert web.apply() == ["web2: new empty disk 1, new empty TPM state, disk 0 grown to 2M, tpm no -> yes"]
 
 

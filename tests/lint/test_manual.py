@@ -38,10 +38,10 @@ WIDTH = 67
 DANGERS = {
     "kc-adjust": "resets this node", "kc-backup": "deletes", "kc-compare": "overwrites", "kc-configure": "deletes",
     "kc-drill": "resets this node", "kc-failover": "switch the peer off", "kc-fence": "power without asking",
-    "kc-fence-peer": "resets this node", "kc-heartbeat": "resets this node", "kc-migrate": "snapshot",
+    "kc-fence-peer": "resets this node", "kc-heartbeat": "resets this node", "kc-migrate": "backup",
     "kc-monitor": "cuts its power", "kc-night": "deletes", "kc-power": "switch this node off", "kc-resolve": "is lost",
     "kc-restore": "is lost", "kc-rollback": "is lost", "kc-snapshot": "without asking", "kc-standby": "power is cut",
-    "kc-vm-start": "snapshot", "kc-vm-stop": "power is cut",
+    "kc-vm-start": "partly overwritten", "kc-vm-stop": "power is cut",
 }
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

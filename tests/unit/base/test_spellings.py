@@ -40,7 +40,7 @@ def test_format_of_an_image_and_the_removal_of_a_guest_take_capitals(tmp_path: P
     assert pair.apply() == ["db: removed, its disks are kept"] and is_retired(f"{pair.folder}/vm/db.yml")
 
 
-@pytest.mark.parametrize(("line", "error"), [("vnc: yes", "expected socket, no, or"), ("disk: SATA", "value 'SATA'"),
+@pytest.mark.parametrize(("line", "error"), [("vnc: yes", "expected no, socket, or"), ("disk: SATA", "value 'SATA'"),
                                              ("disks: 200", "value 200"), ("mac: 02-15-5D", "value '02-15-5D'")])
 def test_invalid_value_has_one_error_that_shows_it_as_typed(tmp_path: Path, line: str, error: str) -> None:
     pair = Pair(tmp_path)

@@ -164,7 +164,7 @@ class Definition:
             except ValueError as error:
                 yield self.error(f"key {key}, value {error}", key)
         if self.values.get("vnc") and not DISPLAY.fullmatch(str(self.values["vnc"])):
-            yield self.wrong("vnc", "expected socket, no, or an address such as 127.0.0.1:1")
+            yield self.wrong("vnc", "expected no, socket, or an address such as 127.0.0.1:1")
         for key in ("mac", "backup_at"):
             if any(isinstance(one, int) for one in self.listed(key)):
                 yield self.error(f"key {key}: YAML reads the value as a number: put it in quotes", key)

@@ -58,6 +58,7 @@ def test_guest_that_signals_a_dump_runs_on_and_is_one_warning_that_its_command_e
               PATIENCE, "the guest has migrated")
     before = pair.read("node2", PID)
     pair.run("node2", f"""kc-monitor {VM} qmp human-monitor-command '{{"command-line": "o /b 0x505 2"}}'""")
+    pair.run("node2", "systemctl start kc-notify.service", PATIENCE)  # only the unit logs to the journal
     assert messages(pair, "node2") == ["wrong lab: warning: web1: it crashed and was started again; all guests run"]
     assert pair.read("node2", PID) == before and runs(pair, VM, "node2")
     (found,) = json.loads(pair.run("node2", "kc-status --json", check=False).stdout)["problems"]

@@ -25,7 +25,7 @@ def test_reboot_empties_a_node_that_has_a_snapshot(cluster: ContainerPair) -> No
     cluster.run("node1", "systemctl reboot", check=False)
     wait_for_writes(cluster, "node2")
     cluster.wait(lambda: cluster.boots("node1") > boots, 240, "node1 is back")
-    void = "is void: the guest moved to the other node"
+    void = "is void: its service was stopped"
     cluster.wait(lambda: void in cluster.run("node1", "kc-status", check=False).stdout, 120, "the snapshot is void")
 
 

@@ -57,10 +57,14 @@ def check_rollback(pair: Pair) -> float:
 
 
 def check_migration_voids_snapshot(pair: Pair) -> None:
-    """A snapshot does not block a migration, but cannot be rolled back afterwards."""
+    """A snapshot blocks a typed move. It does not block the cluster's own, and cannot be rolled back afterwards."""
     snapshot(pair)
-    pair.run(HOME, f"kc-migrate {VM}", TIMEOUT)
+    for line in (f"kc-migrate {VM}", "kc-standby on"):
+        refused = pair.run(HOME, line, TIMEOUT, check=False)
+        assert refused.returncode == 107 and f"kc-snapshot --delete {VM}" in refused.stderr
+    pair.run(HOME, "cd /run/kisscluster && echo yes 99 > local/standby && touch wake/failover", TIMEOUT)
     wait_for_writes(pair, other(HOME))
+    pair.run(HOME, "kc-standby off", TIMEOUT)
     output = pair.run(HOME, "kc-status", TIMEOUT, check=False).stdout
     assert "is void: the guest moved to the other node" in output, output
     refused = pair.run(HOME, f"kc-rollback --yes {VM}", TIMEOUT, check=False)

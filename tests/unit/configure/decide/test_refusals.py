@@ -326,3 +326,12 @@ def test_new_image_at_the_same_path_is_reported_with_the_way_to_import_again(pai
     os.utime(image, (0, 0))  # as tar or rsync leave it
     [note] = pair.run().notes
     assert "disk 0 was imported before, and keeps its data" in note and "`remove_disks: true`" in note
+
+
+@pytest.mark.parametrize(("disks", "errors"), [("1M 5M 2M", 1), ("1M 2M 2M", 0), ("1M 5M 3M", 0), ("2M 2M", 0)])
+def test_only_a_disk_inserted_before_another_is_refused(pair: Pair, disks: str, errors: int) -> None:
+    pair.define("db", disks=["1M", "2M"])
+    pair.apply()
+    pair.define("db", disks=disks.split())
+    done = pair.run()
+    assert ["disk 1 would grow" in line for line in done.errors] == [True] * errors and bool(done.rounds) != errors

@@ -119,6 +119,24 @@ def test_no_guest_starts_on_an_empty_disk_if_its_import_cannot_be_recorded(pair:
         pair.run(node, f"{IMAGE} && cmp -n 1M /srv/image.raw {container_root.DISKS}/empty")
 
 
+def test_size_in_the_place_of_a_removed_disk_is_refused_until_its_old_volume_is_deleted(pair: ContainerPair) -> None:
+    old = f"{container_root.DISKS}/mail.1"
+    define(pair, "mail", "node: node1\ndisks: [1M, 1M]\n")
+    configure(pair, "node1", "mail")
+    pair.run("node1", "kc-vm-stop --now mail")
+    define(pair, "mail", "node: node1\ndisks: [1M, absent]\n")
+    assert "disk 1 removed" in configure(pair, "node1", "mail")
+    define(pair, "mail", "node: node1\ndisks: [1M, 1M]\n")
+    assert "its volume still has the old data" in configure(pair, "node1", "mail", expect=1)
+    for node in NODES:
+        pair.run(node, f"rm {old}")
+    assert "new empty disk 1" in configure(pair, "node1", "mail")
+    define(pair, "mail", "node: node1\ndisks: [3M, 1M]\n")
+    assert "disk 0 grown to 3M" in configure(pair, "node1", "mail")
+    define(pair, "mail", "state: absent\nremove_disks: true\n")
+    configure(pair, "node1", "mail")
+
+
 ENDLESS_COPY = """#!/bin/sh
 test "$1" = convert && echo $$ > /run/copying && exec sleep 600
 exec /usr/bin/qemu-img "$@"

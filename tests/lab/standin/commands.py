@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from tests.lab.standin import config
-from tests.lab.standin.device import Device, load_meta, meta_path, save_meta
+from tests.lab.standin.device import Device, forget_deleted, load_meta, meta_path, save_meta
 from tests.lab.standin.terms import Conn, Disk, Meta, Refused, Role, attached, outdated
 
 if TYPE_CHECKING:
@@ -194,6 +194,7 @@ async def _resize(daemon: Daemon, name: str, _options: Sequence[str]) -> None:
 
 async def _get_gi(daemon: Daemon, name: str, options: Sequence[str]) -> str:
     device = daemon.devices.get(name)
+    forget_deleted(_disk(name, options))
     if not meta_path(_disk(name, options)).exists():
         raise Refused(1, "")  # DRBD 8.4 says nothing at all
     if device and device.state.disk is Disk.DISKLESS and not device.backing.replaced():

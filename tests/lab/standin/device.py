@@ -8,6 +8,7 @@ import errno
 import json
 import os
 import secrets
+import subprocess
 import zlib
 from collections.abc import Callable, Coroutine
 from dataclasses import asdict, replace
@@ -32,6 +33,14 @@ HELPER = {"HOME": "/", "TERM": "linux", "PATH": "/sbin:/usr/sbin:/bin:/usr/bin"}
 def meta_path(disk: str) -> Path:
     """Where the meta-data of a disk is kept."""
     return Path(disk + ".meta")
+
+
+def forget_deleted(disk: str) -> None:
+    """Real meta-data vanish with their disk, so an empty file that is younger than they are has none."""
+    if meta_path(disk).exists() and os.path.exists(disk) and not os.stat(disk).st_blocks:
+        born = float(subprocess.check_output(["stat", "--format=%.9W", disk], env={"PATH": os.defpath}))
+        if born > meta_path(disk).stat().st_ctime:
+            meta_path(disk).unlink()
 
 
 def load_meta(disk: str) -> Meta:
@@ -116,7 +125,8 @@ class Device:
     def _save(self) -> None:
         now = repr(self.state.meta)
         if now != self._saved and not self.backing.replaced():
-            save_meta(self.config.disk, self.state.meta)
+            for disk in self.backing.paths:  # a volume that leaves the resource still shows that it was written
+                save_meta(disk, self.state.meta)
             self._saved = now
 
     def _tell(self) -> None:

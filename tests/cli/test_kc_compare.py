@@ -122,33 +122,42 @@ def add_difference(pair: Comparison, first: int = 0) -> None:
     pair.node.answer("drbdadm", "connect", f"cat {proc.parent}/same > {proc}")
 
 
-def test_first_comparison_of_a_new_disk_repairs_differences_without_an_alarm(pair: Comparison) -> None:
-    """Unused blocks hold different old data on each node. They are copied right after their portion."""
+LEFTOVERS = "3 blocks of 4 KiB differ since the first comparison"
+
+
+def test_first_comparison_copies_nothing_and_warns_of_old_data_until_the_repair(pair: Comparison) -> None:
+    """A resync would make the peer's good copy Inconsistent."""
     pair.set_compared("")
     add_difference(pair)
-    note = "kc-compare: web1: 3 blocks differed in their first comparison, and were copied to node2\n"
-    assert pair.compare() == (0, "vm=web1 same=yes differing=0\n", note)
-    assert (pair.record(), pair.record("compare.once")) == ("the same", f"0:{SECTORS}")
-    called = [line for line in pair.node.called() if line.startswith("drbdadm") and "net-options" not in line]
-    assert called == [f"drbdadm -- --start=0s --stop={1 << 17}s verify web1/0", "drbdadm disconnect web1",
-                      "drbdadm connect web1", f"drbdadm -- --start={1 << 17}s --stop={SECTORS}s verify web1/0"]
-    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n"), "from now on a difference is reported"
+    for _ in range(2):
+        assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
+        assert not [line for line in pair.node.called() if "connect" in line]
+        assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
+    status = " ".join(pair.node.call("kc-status").stdout.split())
+    assert "was not zeroed" in status and "cannot fail over" in status and "kc-compare --mend web1" in status
+    assert pair.compare("--mend")[0] == 0
+    assert pair.compare()[0] == 1 and pair.record() == "3 blocks of 4 KiB differ", "from now on it is damage"
+
+
+@pytest.mark.parametrize(("compared", "first", "result"), [
+    (400, 400, LEFTOVERS), (1600, 0, "3 blocks of 4 KiB differ")])
+def test_compare_of_a_grown_disk_tells_old_data_in_the_added_blocks_from_damage_in_the_others(
+        pair: Comparison, compared: int, first: int, result: str) -> None:
+    pair.set_compared(f"0:{compared}")
+    add_difference(pair, first)
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n") and pair.record() == result
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_compare_of_a_grown_disk_repairs_differences_in_the_added_blocks_and_reports_those_in_the_old(
-        pair: Comparison) -> None:
-    pair.set_compared("0:400")
-    add_difference(pair, 400)
-    assert pair.compare()[0] == 0
-    assert "drbdadm -- --start=400s --stop=131472s verify web1/0" in pair.node.called()
-    pair.set_compared("0:1600")
+def test_continued_first_comparison_still_reports_old_data(pair: Comparison) -> None:
+    pair.set_compared("")
     add_difference(pair)
-    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
-    assert "drbdadm disconnect web1" not in pair.node.called()
+    interrupt_at(pair, 131072)
+    assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
+    assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
 
 
-def test_compare_of_a_grown_disk_does_not_repair_a_difference_that_it_reported_earlier(pair: Comparison) -> None:
+def test_compare_of_a_grown_disk_skips_new_space_until_earlier_damage_is_repaired(pair: Comparison) -> None:
     pair.set_compared("0:1600")
     add_difference(pair)
     pair.node.drbd("web1", PRIMARY, oos=12)
@@ -158,14 +167,14 @@ def test_compare_of_a_grown_disk_does_not_repair_a_difference_that_it_reported_e
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_compare_reports_no_difference_on_its_first_run_after_an_earlier_release_found_the_copies_equal(
+def test_difference_counts_as_old_data_on_the_first_run_after_an_earlier_release_found_the_copies_equal(
         pair: Comparison) -> None:
     """It does not record the disks: one may have been added or enlarged since."""
     (pair.node.lib / "past/compare.once/web1").unlink()
     pair.node.facts({"../lib/past/compare/web1": "1797000000 the same"})
     add_difference(pair)
-    assert pair.compare()[:2] == (0, "vm=web1 same=yes differing=0\n")
-    assert pair.record("compare.once") == f"0:{SECTORS}"
+    assert pair.compare()[0] == 1
+    assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
 
 
 def test_compare_still_reports_differing_blocks_that_an_earlier_release_found(pair: Comparison) -> None:
@@ -217,8 +226,8 @@ def test_continued_comparison_includes_space_that_was_added_before_and_behind_it
     interrupt_at(pair, 0, volume=2)
     set_sizes({0: 160, 2: 80, 10: 160})
     interrupt_at(pair, 0, volume=2)
+    assert starts(pair) == ["2:0s", "10:0s", "0:80s", "10:80s"]
     assert pair.record("compare.once") == "0:160 2:80 10:160"
-    assert starts(pair) == ["2:0s", "10:0s"]
 
 
 @pytest.mark.parametrize("place", ["1797000000 0", "1797000000 0 -8 0", "9" * 30 + " 0 8 0"])
@@ -353,13 +362,10 @@ def test_compare_ends_when_the_peer_dies_in_the_pause_between_two_drbd_verify_ru
     assert_ends_without_peer(pair, "--share", "1")
 
 
-@pytest.mark.parametrize("options", [(), ("--mend",)])
-def test_compare_ends_when_the_peer_dies_while_blocks_are_copied(pair: Comparison, options: tuple[str, ...]) -> None:
-    pair.set_compared("")
-    add_difference(pair)
+def test_repair_ends_when_the_peer_dies_while_blocks_are_copied(pair: Comparison) -> None:
     pair.node.drbd("web1", PRIMARY, oos=12)
     pair.node.answer("drbdadm", "connect", peer_dies(pair))
-    assert_ends_without_peer(pair, *options)
+    assert_ends_without_peer(pair, "--mend")
 
 
 def test_compare_prints_the_error_when_drbd_refuses_to_verify(pair: Comparison) -> None:
@@ -390,7 +396,9 @@ def test_compare_mend_marks_the_local_disk_as_newer_and_reconnects_drbd_to_copy_
     mended.write_text((pair.node.base / "proc").read_text().replace("oos:12", "oos:0"))
     pair.node.answer("drbdadm", "connect", f"cat {mended} > {pair.node.base}/proc")
     pair.node.answer("drbdadm", "disconnect", f"test -e {ahead} && echo marked >> {pair.node.log}")
-    assert pair.compare("--mend") == (0, "vm=web1 same=yes differing=0\n", "")
+    risk = "kc-compare: web1: copying up to 1 MiB, about 1 s at 1 Gbit/s. "
+    risk += "Until then node2's copy is unusable, and the guest cannot fail over\n"
+    assert pair.compare("--mend") == (0, "vm=web1 same=yes differing=0\n", risk)
     called = [line for line in pair.node.called() if "kc-night" not in line]
     assert called == ["drbdadm disconnect web1", "marked", "drbdadm connect web1"]
     assert pair.record() == "the same"

@@ -220,7 +220,7 @@ def test_suggested_commands_resync_a_replaced_disk(pair: ContainerPair, on_its_n
 
 
 def test_kc_compare_finds_a_corrupted_copy_and_the_suggested_command_repairs_it(pair: ContainerPair) -> None:
-    """The guest writes meanwhile. The first comparison makes the new copies equal."""
+    """The guest writes meanwhile. A difference in the first comparison would count as old data."""
     node = runs_on(pair, "web1")  # an earlier test may have moved it
     pair.run(node, "kc-compare --share 100 web1", timeout=REPAIR_TIME)
     pair.run(other(node), f"printf broken | dd of={DISKS['web1']} bs=4k seek=300 conv=notrunc")

@@ -28,7 +28,7 @@ def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_u
     pair = shared.take(volumes=1)
     shared.spoiled = True
     pair.both(START_SSH)
-    pair.run("node1", "kc-compare --share 100 web1", SLOW)  # the first comparison only makes new copies equal
+    pair.run("node1", "kc-compare --share 100 web1", SLOW)  # a difference in the first one would count as old data
     dots, began, good = pair.dots("web1"), time.monotonic(), copies(pair)[0]
     pair.run("node2", f"dd if=/dev/urandom of={DISK} bs=4k seek={PLACE} count=3 oflag=direct")
     assert copies(pair)[1] != good

@@ -3,7 +3,7 @@
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.comparisons import FINISHED
 from kisscluster.backup.verify import compare_rules
-from kisscluster.backup.verify.compare_rules import EQUAL, Portion, Progress
+from kisscluster.backup.verify.compare_rules import EQUAL, LEFTOVERS, Portion, Progress
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Past
@@ -12,28 +12,32 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
 
-def note_result(call: Call, local: LocalNode, name: str, blocks: int, done: str) -> None:
-    job_history.write(call, local, Past.COMPARE, name, compare_rules.result(blocks))
-    journal.log("kc-compare", f"{name}: its copies were {done}: {compare_rules.result(blocks)}", journal.NOTICE)
+def note_result(call: Call, local: LocalNode, name: str, result: str, done: str) -> None:
+    job_history.write(call, local, Past.COMPARE, name, result)
+    journal.log("kc-compare", f"{name}: its copies were {done}: {result}", journal.NOTICE)
 
 
 class CompareRecord:
-    """`new` and `old` are this run's work: what was never compared, and the rest from where the last run stopped."""
+    """This run's work is `old`, from where the last run stopped, and then `new`, which was never compared.
+
+    A difference in new space counts as `leftovers`: each node may have other old data where the guest has not written.
+    Later comparisons find them again, so the result keeps that name until they are repaired.
+    """
 
     def __init__(self, call: Call, local: LocalNode, name: str, disks: list[Portion]) -> None:
         self.call, self.local, self.name = call, local, name
-        self.copied = 0  # blocks
         self.result = job_history.read(local, Past.COMPARE, name)
         # a result without this record covers nothing: disks may have been added since
         once = job_history.read(local, Past.COMPARE_ONCE, name)
         self.compared = compare_rules.parse_compared(once.text) if once else {}
         self.earlier = self._to_continue()
-        self.postponed: list[Portion] = []  # new space, for when no difference is left
+        self.leftovers = False
         self.progress = self.earlier or Progress(int(clock.wall()))
         new, old = compare_rules.new_and_old(sorted(disks), self.compared)
         if self.result and self.result.text != EQUAL and kernel.out_of_sync().get(name):
-            # Copying new space would also overwrite that difference. Without a record it may be anywhere.
-            new, old, self.postponed = ([], old, new) if old else ([], new, [])
+            self.leftovers = self.result.text.endswith(LEFTOVERS)
+            if not old and not self.leftovers:  # without a record, that difference may be anywhere
+                new, old = [], new
         else:  # any resync has repaired what was found
             self.progress = self.progress._replace(differing=0)
         self.new, self.old = new, self.progress.rest(old)
@@ -47,33 +51,38 @@ class CompareRecord:
             return None  # the place does not count that difference
         return Progress.parse(place.text)
 
-    def add_new(self, part: Portion, copied: int) -> None:
-        self.copied += copied
-        self.compared[part.volume] = part.end
-        self._write(Past.COMPARE_ONCE, " ".join(f"{volume}:{end}" for volume, end in sorted(self.compared.items())))
-        if not self.old or part < self.old[0]:  # the place never skips what is still to be compared
-            self.progress = self.progress.after(part)
-        self._write(Past.COMPARE_PLACE, str(self.progress))
+    @property
+    def has_damage(self) -> bool:
+        """New space waits for its repair, because its leftovers would count as damage too."""
+        return bool(self.progress.differing) and not self.leftovers
 
-    def add_old(self, part: Portion, differing: int) -> None:
+    @property
+    def text(self) -> str:
+        return compare_rules.result(self.progress.differing, self.leftovers)
+
+    def add(self, part: Portion, differing: int, is_new: bool) -> None:
         """The alarm comes before the place, so that a kill between the two loses no difference."""
         result = job_history.read(self.local, Past.COMPARE, self.name)
-        was_repaired = result and result != self.result and result.text == EQUAL
-        total = differing + (0 if was_repaired else self.progress.differing)
+        if result and result != self.result and result.text == EQUAL:  # it was repaired meanwhile
+            self.result, self.leftovers, self.progress = result, False, self.progress._replace(differing=0)
         if differing:
             # or the result could pass for that of a whole comparison
             self._write(Past.COMPARE_PLACE, str(self.progress))
-            note_result(self.call, self.local, self.name, total, "compared in part")
+            self.leftovers = self.leftovers or is_new
+            self.progress = self.progress._replace(differing=self.progress.differing + differing)
+            note_result(self.call, self.local, self.name, self.text, "compared in part")
             self.result = job_history.read(self.local, Past.COMPARE, self.name)
-        self.progress = self.progress.after(part)._replace(differing=total)
+        if is_new:
+            self.compared[part.volume] = part.end
+            self._write(Past.COMPARE_ONCE, compare_rules.compared_text(self.compared))
+        self.progress = self.progress.after(part)
         self._write(Past.COMPARE_PLACE, str(self.progress))
 
     def finish(self) -> int:
         """Return the number of differing blocks."""
         self._write(Past.COMPARE_WHOLE, str(self.progress.begun))
         self._write(Past.COMPARE_PLACE, FINISHED)
-        copied = f", and {self.copied} blocks of new disks copied" if self.copied else ""
-        note_result(self.call, self.local, self.name, self.progress.differing, f"compared{copied}")
+        note_result(self.call, self.local, self.name, self.text, "compared")
         return self.progress.differing
 
     def _write(self, kind: RecordKind, text: str) -> None:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from kisscluster.base.definition_text import COPY_RATE, amount
+from kisscluster.base.durations import about
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import Drbd
@@ -16,6 +18,7 @@ BUSY = 30.0  # seconds that one portion should take: DRBD needs 20 of them to ge
 MANY = 100  # ranges; a guest's writes in flight cannot explain this many
 FEW = 64  # MiB that are only a warning: a few seconds of swapping leave several
 EQUAL = "the same"  # a stored value of past/compare/VM
+LEFTOVERS = " since the first comparison"  # ends such a value if the blocks were never seen equal
 MIB = NEAR = 1 << 11  # sectors
 
 
@@ -93,8 +96,12 @@ def again(found: Iterable[Portion]) -> list[Portion]:
 
 
 def parse_compared(text: str) -> dict[int, int]:
-    """Sectors of each volume, counted from its start, that have ever been compared: `0:41943040 1:2097152`."""
+    """Sectors of each volume, counted from its start, that were compared or zeroed: `0:41943040 1:2097152`."""
     return {int(volume): int(end) for volume, end in re.findall(r"\b(\d+):(\d+)\b", text)}
+
+
+def compared_text(compared: dict[int, int]) -> str:
+    return " ".join(f"{volume}:{end}" for volume, end in sorted(compared.items()))
 
 
 def new_and_old(disks: Iterable[Portion], compared: dict[int, int]) -> tuple[list[Portion], list[Portion]]:
@@ -135,7 +142,7 @@ def refusal_for_now(node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: 
 
 
 def repair_refusal(node: NodeFacts, vm: VmFacts, marked: int) -> str:
-    """Why a repair is unsafe now, if so: for some seconds it leaves only one good copy. `marked` is in MiB."""
+    """Why a repair is unsafe now, if so: meanwhile there is only one good copy. `marked` is in MiB."""
     if unheard(node):
         return node.why_unheard if node.missing else "the peer is not heard"
     if not vm.primary or vm.peer_primary or vm.moving:
@@ -145,11 +152,19 @@ def repair_refusal(node: NodeFacts, vm: VmFacts, marked: int) -> str:
     return "" if marked else f"DRBD knows of no block that differs: kc-compare {vm.name} looks for them"
 
 
-def result(blocks: int) -> str:
+def repair_risk(name: str, marked: int) -> str:
+    """`marked` is in MiB."""
+    size = marked << 20
+    copy = f"copying up to {amount(size)}, about {about(size / COPY_RATE)} at 1 Gbit/s"
+    return f"{name}: {copy}. Until then the peer's copy is unusable, and the guest cannot fail over"
+
+
+def result(blocks: int, leftovers: bool = False) -> str:
     """The text that is stored and shown."""
     if not blocks:
         return EQUAL
-    return "1 block of 4 KiB differs" if blocks == 1 else f"{blocks} blocks of 4 KiB differ"
+    text = "1 block of 4 KiB differs" if blocks == 1 else f"{blocks} blocks of 4 KiB differ"
+    return text + LEFTOVERS if leftovers else text
 
 
 def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
@@ -158,4 +173,5 @@ def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
         return []
     blocks = text.partition(" ")[0]
     is_few = blocks.isdecimal() and int(blocks) * SECTORS <= FEW * MIB and marked <= FEW
-    return [problem("unequal:few" if is_few else "unequal:blocks", name, "" if here else PEER, result=text)]
+    key = "unequal:leftovers" if text.endswith(LEFTOVERS) else "unequal:few" if is_few else "unequal:blocks"
+    return [problem(key, name, "" if here else PEER, result=text)]

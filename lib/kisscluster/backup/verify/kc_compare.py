@@ -65,7 +65,6 @@ class Comparison:
         self.log = kernel.Log()
         self.ready = drbd.has_verify_alg(call.runner, vm.name)
         self.begun = False
-        self.copying = 0.0  # seconds; they count as work of the last portion
 
     def refusal_for_now(self) -> str:
         """Return why the comparison has to wait, or "". Raise Failure if it has to end."""
@@ -174,30 +173,12 @@ class Comparison:
                 raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not compared: DRBD does not finish: see dmesg")
             if outcome.whole:
                 yield part, outcome.differing
-                took += self.copying
-                self.copying = 0.0
                 rest = parts[0]._replace(start=part.end)
                 parts = [rest, *parts[1:]] if rest.start < rest.end else parts[1:]
                 size = compare_rules.next_size(part.end - part.start, took)
             left = sum(one.blocks for one in parts)
             self.call.progress(f"{self.vm.name}: comparing", (whole - left) * BLOCK_BYTES, whole * BLOCK_BYTES)
             self.pause(took * pause if parts else 0)
-
-    def make_equal(self) -> None:
-        """Copy the differences of a new disk without reporting them: each node has different old data there.
-
-        The peer's copy is inconsistent during a resync. Copying portion by portion limits that to about a minute.
-        """
-        name = self.vm.name
-        while self.refusal_for_now():
-            clock.sleep(WAIT_INTERVAL)
-        if kernel.out_of_sync().get(name):
-            begun = clock.monotonic()
-            copy_marked(self.call, self.local, self.vm)
-            while not is_repaired(name):
-                self.refusal_for_now()
-                clock.sleep(POLL_INTERVAL)
-            self.copying = clock.monotonic() - begun
 
     def confirmed(self, found: list[Portion], undo: Undo) -> list[Portion]:
         """Check differences a second time: a page that changed during a write is soon rewritten."""
@@ -208,18 +189,9 @@ class Comparison:
             self.pause(RECHECK_DELAY)
         return [one for _, differing in self.portions(places, undo) for one in differing]
 
-    def compare_new(self, parts: list[Portion], record: CompareRecord, undo: Undo) -> None:
+    def compare(self, parts: list[Portion], record: CompareRecord, undo: Undo, is_new: bool) -> None:
         for part, found in self.portions(parts, undo):
-            if found:
-                self.make_equal()
-            record.add_new(part, sum(one.blocks for one in found))
-
-    def compare_rest(self, record: CompareRecord, undo: Undo) -> None:
-        self.compare_new(record.new, record, undo)
-        for part, found in self.portions(record.old, undo):
-            record.add_old(part, sum(one.blocks for one in self.confirmed(found, undo)))
-        if not record.progress.differing:
-            self.compare_new(record.postponed, record, undo)
+            record.add(part, sum(one.blocks for one in self.confirmed(found, undo)), is_new)
 
 
 def disks(name: str) -> list[Portion]:
@@ -261,12 +233,12 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         record = CompareRecord(call, local, vm.name, disks(vm.name))
         if record.earlier:
             call.log(f"{vm.name}: continuing the comparison that began {clock.format_time(record.earlier.begun)}")
-        comparison.compare_rest(record, undo)
+        comparison.compare(record.old, record, undo, is_new=False)
+        if not record.has_damage:
+            comparison.compare(record.new, record, undo, is_new=True)
         blocks = record.finish()
-    if record.copied:
-        call.log(f"{vm.name}: {record.copied} blocks differed in their first comparison, and were copied to the peer")
     if blocks:
-        call.error(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")
+        call.error(f"{vm.name}: its two copies differ: {record.text}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
 
@@ -275,8 +247,10 @@ def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:
     """Disconnect and reconnect: DRBD then copies the marked blocks. It never overwrites a primary."""
     with call.locked(Lock.GUEST.of(vm.name), LOCK_TIMEOUT):
         node, facts = facts_of(local, vm)
-        if why := compare_rules.repair_refusal(node, facts, kernel.out_of_sync().get(vm.name) or 0):
+        marked = kernel.out_of_sync().get(vm.name) or 0
+        if why := compare_rules.repair_refusal(node, facts, marked):
             raise Failure(Exit.UNSAFE, f"{vm.name}: not repaired: {why}")
+        call.log(compare_rules.repair_risk(vm.name, marked))
         # until the reconnect, the guest writes to this copy only
         markers.set_ahead(call, local, vm.name)
         ended = drbd.disconnect_from_primary(call.runner, vm.name)
@@ -296,7 +270,7 @@ def repair(call: Call, local: LocalNode, vm: Vm) -> int:
             raise Failure(Exit.TIMEOUT, f"{vm.name}: its copies still differ: see kc-status")
         clock.sleep(POLL_INTERVAL)
     if not call.dry:
-        note_result(call, local, vm.name, 0, "repaired")
+        note_result(call, local, vm.name, compare_rules.EQUAL, "repaired")
     if comparisons.progress(local, vm.name):
         call.log(f"{vm.name}: the comparison is unfinished, and may find more differences")
     call.answer(vm=vm.name, same=True, differing=0)
@@ -324,7 +298,10 @@ def work(call: Call) -> int:
 
 
 PURPOSE = "Compare the two copies of a guest's disks."
-DANGER = "--mend overwrites the differing blocks on the node that does not run the guest."
+DANGER = (
+    "--mend overwrites the differing blocks on the node that does not run the guest. "
+    "Until that has ended, the guest cannot fail over."
+)
 MEND_HERE = "add --anywhere, which overwrites the differing blocks on this node"
 main = on_either_node(
     Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER),

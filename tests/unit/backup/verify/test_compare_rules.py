@@ -6,6 +6,7 @@ import pytest
 
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_rules import Portion
+from kisscluster.base.alarm_catalogue import ALARMS, Level
 from kisscluster.base.node_names import PEER
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Copy, Links, NodeFacts, VmFacts
@@ -83,3 +84,9 @@ def test_differing_blocks_are_reported_with_the_repair_command() -> None:
     assert compare_rules.unequal("web1", compare_rules.result(0), 0, True) == []
     found = compare_rules.unequal("web1", compare_rules.result(1), 1, False)[0]
     assert "1 block of 4 KiB differ" in found.text and (found.command, found.there) == ("kc-compare --mend web1", PEER)
+
+
+def test_old_data_in_a_large_disk_are_only_a_warning_and_stop_no_upgrade() -> None:
+    (found,) = compare_rules.unequal("web1", compare_rules.result(1 << 28, leftovers=True), 1 << 20, True)
+    row = ALARMS[found.key]
+    assert (row.level, row.stops_upgrade) == (Level.WARNING, False)

@@ -21,8 +21,9 @@ DEFAULTS = "node: node2\nmemory: 32\ncpus: 1\nbridge: br0\npool: vg1\n"
 IMPORT = "disks: [1M, 1M]\nimport: [{file: /srv/0, format: raw}, {file: /srv/1, format: raw}]\n"
 # The steps of each node for a guest with two images
 STEPS = {
-    "node1": "Mark CreateDisk CreateDisk Attach Mark Permit Define".split(),
-    "node2": "Mark CreateDisk CreateDisk Attach Mirror CopyPiece CopyPiece Mark Permit Define".split(),
+    "node1": "Mark CreateDisk CreateDisk Attach NoteEqual NoteEqual Mark Permit Define".split(),
+    "node2": ("Mark CreateDisk CreateDisk Attach Mirror CopyPiece CopyPiece "
+              "NoteEqual NoteEqual Mark Permit Define").split(),
 }
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,11 +14,13 @@ from ansible.plugins.action import ActionBase
 Result = dict[str, Any]
 LARGEST = 1 << 20  # bytes of a file; numbers.yml needs a third of that for 500 guests
 ALL = ""  # in place of a guest's name
+FIRST_PAUSE, LONGEST_PAUSE = 15, 120  # seconds after which a node that zeroes a disk reports its progress
 # For kc-configure's progress line, by the class of a round's step. The first one that occurs is shown.
 ACTIVITIES = {
     "CopyPiece": "copying the images of",
     "AwaitStart": "waiting for the start of",
     "CreateDisk": "creating the disks of",
+    "PrepareSpace": "zeroing new space for",
     "EnlargeDisk": "enlarging the disks of",
     "RemoveDisk": "deleting the disks of",
     "Mirror": "connecting the disks of",
@@ -122,18 +125,31 @@ class ActionModule(ActionBase):  # type: ignore[misc]
         """A guest's steps are left out once one of them has failed on either node, and all once a node is lost."""
         failed = {guest for guest, _ in merged(earlier, "errors")}
         todo = [step for step in steps if step["node"] == node and not failed & {step["guest"], ALL}]
-        answer: Result = {"words": [(step["guest"], step["words"]) for step in todo]}
+        answers: list[Result] = [{"words": [(step["guest"], step["words"]) for step in todo]}]
         if todo and not self._task.check_mode:
             if prefix := self.variables.get("vms_progress_prefix"):
                 self.show([prefix + activity(todo)])
+            answers = list(self.answers(todo, node))
+        return {"changed": bool(todo), **{key: merged([*earlier, *answers], key) for key in ("words", "errors")}}
+
+    def answers(self, todo: list[Result], node: str) -> Iterator[Result]:
+        """Ask until no step is left. No call lasts for hours, so an interrupted run soon ends on the nodes too."""
+        seconds = FIRST_PAUSE
+        while True:
             try:
-                answer = self.ask("take", todo)
+                answer = self.ask("take", [step | {"seconds": seconds} for step in todo])
             except AnsibleConnectionFailure:
                 answer = {"error": "it is no longer reachable: run kc-configure again when it is back"}
-        if "error" in answer:
-            answer = {"errors": [(ALL, f"{node}: {answer['error']}")]}
-        self.show(answer.get("progress", []))
-        return {"changed": bool(todo), **{key: merged([*earlier, answer], key) for key in ("words", "errors")}}
+            if "error" in answer:
+                answer = {"errors": [(ALL, f"{node}: {answer['error']}")]}
+            self.show(answer.get("progress", []))
+            yield answer
+            if answer.get("paused") is None:
+                return
+            paused, *later = todo[answer["paused"] :]
+            failed = {guest for guest, _ in answer["errors"]}
+            todo = [paused | {"begun": True}, *(step for step in later if step["guest"] not in failed)]
+            seconds = min(2 * seconds, LONGEST_PAUSE)
 
     def report(self, outcome: Result, results: list[Result], file: str) -> Result:
         """Print one line for each guest. The notes and errors go to `file` if there is one."""

@@ -3,7 +3,7 @@
 import os
 from contextlib import suppress
 
-from kisscluster.backup.nightly.comparisons import forget_compared, last_compared
+from kisscluster.backup.nightly.comparisons import forget_compared, last_compared, note_equal
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
     COMPARISON_RECORDS,
@@ -26,7 +26,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 __all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED", "ambiguous_settings"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
-__all__ += ["find_unrestored", "store_pair_id"]
+__all__ += ["find_unrestored", "note_equal", "store_pair_id"]
 
 
 def find_unrestored(local: LocalNode) -> list[Problem]:

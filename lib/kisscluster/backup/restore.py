@@ -34,7 +34,7 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.toolkit.peer_lock import peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
-CONFIGURE_TIMEOUT = 3600.0
+CONFIGURE_TIMEOUT = 7 * 86400.0  # zeroing a disk takes hours
 PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same moment to give up
 
 
@@ -121,7 +121,7 @@ class Restore:
                 set_flag(call, local, Flags.STOPPED / self.name, stays)
             if not call.dry:
                 self.definition.write(call, str(self.backup), found.defaults, self.retention())
-            call.progress(f"{self.name}: kc-configure creates its disks")
+            call.progress(f"{self.name}: kc-configure creates and zeroes its disks")
             args = ["--quiet", "--message", f"{self.name} restored", self.name]
             done = call.runner.do("kc-configure", *args, timeout=CONFIGURE_TIMEOUT)
             if not call.dry and self.name not in vm_names(local.config):

@@ -5,9 +5,10 @@ import os
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
+from math import inf
 
-from kisscluster.backup.api import forget_compared, store_pair_id
-from kisscluster.base import clock, journal
+from kisscluster.backup.api import forget_compared, note_equal, store_pair_id
+from kisscluster.base import clock
 from kisscluster.base.atomic_write import store, sync
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call
@@ -29,7 +30,8 @@ from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_con
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, zeroing
-from kisscluster.configure.decide import resource_text, steps
+from kisscluster.configure.decide import new_space, resource_text, steps
+from kisscluster.configure.decide.guest import with_metadata
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
 from kisscluster.hypervisor import block_filters, qemu
@@ -58,14 +60,17 @@ def _has_size(step: steps.Grow) -> bool:
     return kernel.sizes(step.guest).get(step.volume, 0) >= step.size
 
 
+class Paused(Exception):
+    """A step has used its time, and has to be taken again."""
+
+
 class Actor:
-    """For one round. Its methods raise Failure or OSError."""
+    """For one round. Its methods raise Failure, OSError or Paused."""
 
     def __init__(self, call: Call, local: LocalNode) -> None:
         self.call, self.local = call, local
         self.begun = clock.monotonic()
         self.progress: list[str] = []
-        self.created: set[str] = set()  # disks
 
     def take(self, step: steps.Step) -> str:
         """Return the words for the guest's line in the output."""
@@ -88,12 +93,14 @@ class Actor:
                 self._demote(step.guest)
             case steps.Release():
                 self._release(step)
-            case steps.CreateDisk():
-                self._create(step)
+            case steps.Zeroing():
+                self._zero(step)
+            case steps.ForgetUnzeroed():
+                disks.forget_unzeroed(call, step.path)
             case steps.RewriteEnd():
                 self._rewrite_end(step)
             case steps.EnlargeDisk():
-                self._enlarge(step)
+                disks.enlarge(call, step.path, step.size)
             case steps.RemoveDisk():
                 disks.remove(call, step.path)
             case steps.Attach():
@@ -104,6 +111,9 @@ class Actor:
                 change(call, "kc-adjust", "--first-copy", step.guest)
             case steps.Grow():
                 return self._grow(step)
+            case steps.NoteEqual():
+                size = kernel.sizes(step.guest).get(step.volume, 0)
+                note_equal(self.local, step.guest, step.volume, step.start, size)
             case steps.CopyPiece():
                 self._copy(step)
             case steps.Permit():
@@ -122,22 +132,17 @@ class Actor:
                 raise Failure(Exit.UNSAFE, f"its disks have come into use {MEANWHILE}")
             set_flag(self.call, self.local, Flags.UNFINISHED / name, True, f"{self.local.config.me.name} {CONFIGURE}")
 
-    def _create(self, step: steps.CreateDisk) -> None:
-        deadline = self.begun + zeroing.TIMEOUT
-        is_zeroed = disks.create(self.call, step.path, step.size, step.begun, deadline, step.must_be_zeroed)
-        if not is_zeroed and not step.resynced:
-            self._announce_old_data(step, step.path)
-        self.created.add(step.path)
-
-    def _enlarge(self, step: steps.EnlargeDisk) -> None:
-        if not disks.enlarge(self.call, step.path, step.size, self.begun + zeroing.TIMEOUT) and not step.thin:
-            self._announce_old_data(step, f"the new space of {step.path}")
-
-    def _announce_old_data(self, step: steps.Step, space: str) -> None:
-        """Also in the journal: a round continues when its caller has died, and no later run repeats this."""
-        line = f"{step.guest}: {step.node} cannot zero {space} quickly, so the guest may read old data there"
-        journal.log("kc-configure", line, journal.WARNING)
-        self.progress.append(f"{line}: see kc-configure(8)")
+    def _zero(self, step: steps.Zeroing) -> None:
+        begun, deadline = clock.monotonic(), inf if step.seconds is None else self.begun + step.seconds
+        if isinstance(step, steps.CreateDisk):
+            zeroed = disks.create(self.call, step.path, step.size, step.begun, step.overwritten, deadline)
+        else:
+            zeroed = disks.prepare_space(self.call, step.path, step.size, deadline)
+        if zeroed.done < zeroed.total:
+            speed = zeroed.now / max(clock.monotonic() - begun, 0.001)
+            name = f"{step.guest}: {step.path} on {step.node}"
+            self.progress.append(progress(name, zeroed.done, zeroed.total, speed, "zeroed"))
+            raise Paused
 
     def _demote(self, name: str) -> None:
         demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT).checked(f"drbdadm secondary {name}")
@@ -196,6 +201,9 @@ class Actor:
 
     def _attach(self, step: steps.Attach) -> None:
         call, name, note = self.call, step.guest, Run.CONFIGURE / steps.note(step.guest)
+        state = kernel.read().get(name)
+        if step.blank and state and (state.primary or state.peer_role == "Primary"):  # zeroing can take hours
+            raise Failure(Exit.UNSAFE, f"its disks have come into use {MEANWHILE}")
         self.local.run.write(note, "")
         if step.text:  # an error in one file makes drbdadm fail for all guests
             call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text).checked("its DRBD resource")
@@ -203,7 +211,7 @@ class Actor:
         forget_compared(self.local, name, step.blank)
         for volume in step.new:
             part = f"{name}/{volume.number}"
-            if volume.path not in self.created and not call.runner.query("drbdadm", "get-gi", part).status:
+            if not call.runner.query("drbdadm", "get-gi", part).status:
                 raise Failure(Exit.UNSAFE, f"{volume.path} has got meta-data {MEANWHILE}")
             # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/dev/drbd.md, "Meta-data")
             change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
@@ -248,7 +256,7 @@ class Actor:
         return wait_until(lambda: (state := kernel.read().get(name)) and condition(state), seconds)
 
     def _mirror(self, step: steps.Mirror) -> None:
-        """The old contents of both copies differ, until the first comparison makes them equal."""
+        """Both copies of a blank volume are zeroed, except where an image will overwrite them."""
         name = step.guest
 
         def is_settled(state: Drbd) -> bool:
@@ -282,7 +290,7 @@ class Actor:
             self._check_no_snapshot(name)
             self.local.run.write(note, "")
             if not _has_size(step):
-                with nullcontext() if state.primary else self._primary(name):
+                with self.call.locked(Lock.GUEST.of(name)), nullcontext() if state.primary else self._promoted(name):
                     self._resize(step)
             if state.primary and not self._resize_in_qemu(name, step.volume):
                 return f"the guest sees its larger {volume_name(step.volume)} once its backup has ended: run this again"
@@ -296,10 +304,17 @@ class Actor:
             raise Failure(Exit.UNSAFE, f"a larger disk would end its snapshot: first kc-snapshot --delete {name}")
 
     def _resize(self, step: steps.Grow) -> None:
-        """The new space is not resynced."""
+        """The new space is zeroed on both nodes, and needs no resync. But it begins with each node's old meta-data.
+
+        The guest cannot write there yet: its QEMU has the old size, and the lock keeps a start and a move out.
+        """
+        device, before = f"{kernel.by_res()}/{step.guest}/{step.volume}", kernel.sizes(step.guest)[step.volume]
         change(self.call, "drbdadm", "--", "--assume-clean", "resize", f"{step.guest}/{step.volume}")
         if not wait_until(lambda: _has_size(step), DRBD_TIMEOUT):
             raise Failure(Exit.TIMEOUT, f"{volume_name(step.volume)} has not grown, though DRBD reported no error")
+        end = with_metadata(before) + new_space.END  # LVM has rounded the old size up
+        zeroing.write_zeroes(device, before, min(end, kernel.sizes(step.guest)[step.volume]))
+        sync(device)
 
     def _resize_in_qemu(self, name: str, number: int) -> bool:
         """False if a backup is in the way."""

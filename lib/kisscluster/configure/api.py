@@ -15,7 +15,7 @@ from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.configure.act import Actor
+from kisscluster.configure.act import Actor, Paused
 from kisscluster.configure.decide import facts, steps
 from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.configure.decide.plan import plan
@@ -57,15 +57,23 @@ def retired_identity(local: LocalNode, name: str) -> str:
 
 
 def take(call: Call, local: LocalNode, todo: list[steps.Step]) -> dict[str, Any]:
-    """Take the steps of one round. `words` and `errors` are lists of pairs: a guest and a text."""
+    """Take the steps of one round. `words` and `errors` are lists of pairs: a guest and a text.
+
+    `paused` is the place of the step with which the caller has to continue, if any. The steps themselves cannot be
+    returned: Ansible would hide them in the answer, as a copy of its secret request.
+    """
     actor, words, errors = Actor(call, local), [], dict[str, str]()
-    for step in todo:
+    paused = None
+    for place, step in enumerate(todo):
         try:
             if step.guest not in errors:
                 words.append([step.guest, actor.take(step)])
+        except Paused:
+            paused = place
+            break
         except (Failure, OSError) as error:
             errors[step.guest] = printable(f"vm/{step.guest}.yml: {step.node}: {error_text(error)}")
-    return {"words": words, "errors": list(errors.items()), "progress": actor.progress}
+    return {"words": words, "errors": list(errors.items()), "progress": actor.progress, "paused": paused}
 
 
 def serve(

@@ -2,7 +2,10 @@
 
 import os
 import shutil
+from math import inf
+from typing import NamedTuple
 
+from kisscluster.base import clock
 from kisscluster.base.atomic_write import sync
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
@@ -10,11 +13,20 @@ from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.cluster.observe import kernel
 from kisscluster.configure import zeroing
-from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
+from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, UNZEROED_TAG, Disk, Node, extension_of, pool_of
 
-CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
+SAVE_INTERVAL = 120.0  # seconds of zeroing that an interruption can cost
 LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
 GROUP_COLUMNS = "vg_name,vg_extent_size,vg_free,pv_name"
+VOLUME_COLUMNS = "lv_path,lv_size,vg_extent_size,lv_tags,lv_layout"
+
+
+class Zeroed(NamedTuple):
+    """How far a volume has come, in bytes."""
+
+    now: int = 0  # in this call
+    done: int = 0
+    total: int = 0
 
 
 def output(call: Call, *argv: str) -> str:
@@ -41,11 +53,23 @@ def _flush_group(call: Call, group: str) -> None:
             sync(system_path(device))
 
 
+def _volumes(call: Call) -> dict[str, Disk]:
+    return {
+        path: Disk(int(size), int(extent), tags.split(","), thin="sparse" in layout, linear=layout == "linear")
+        for path, size, extent, tags, layout in _rows(call, "lvs", VOLUME_COLUMNS)
+    }
+
+
+def _volume(call: Call, path: str) -> Disk:
+    if found := _volumes(call).get(path):
+        return found
+    raise Failure(Exit.UNAVAILABLE, f"{path}: no such logical volume")
+
+
 def add_volumes(call: Call, node: Node) -> None:
     """Add all logical volumes and volume groups to the facts."""
     if has_lvm():
-        for path, size, extent, tags, pool in _rows(call, "lvs", "lv_path,lv_size,vg_extent_size,lv_tags,pool_lv"):
-            node.disks[path] = Disk(int(size), int(extent), tags.split(","), thin=bool(pool))
+        node.disks |= _volumes(call)
         for name, extent, free, device in _rows(call, "vgs", GROUP_COLUMNS):
             node.extents[name], node.room[name] = int(extent), int(free)
             node.sectors[name] = max(node.sectors.get(name, 0), kernel.sector_size(device))
@@ -72,62 +96,89 @@ def _length(path: str) -> int:
         return stream.seek(0, os.SEEK_END)
 
 
-def _clear_end(path: str, start: int) -> None:
-    """DRBD must not find the meta-data of an earlier disk there. Nothing before `start` is touched."""
-    end = _length(path)
-    with open(system_path(path), "r+b") as stream:
-        stream.write(bytes(end - stream.seek(max(start, end - CLEARED))))
-        stream.flush()
-        os.fsync(stream.fileno())
+def _retag(call: Call, path: str, disk: Disk, *tags: str) -> None:
+    """Replace our tags in one change."""
+    ours = {tag for tag in disk.tags if tag in (OWN_TAG, NEW_TAG) or tag.startswith(UNZEROED_TAG)}
+    options = [f"--deltag={tag}" for tag in sorted(ours - {*tags})]
+    options += [f"--addtag={tag}" for tag in tags if tag not in ours]
+    if options:
+        change(call, "lvchange", *options, path.removeprefix("/dev/"))
+    disk.tags = list(tags)
 
 
-def _clear(call: Call, path: str, start: int, deadline: float) -> bool:
-    """Return whether everything from `start` on is zeroed.
-
-    The end comes first: the rest can take minutes, and at a reconnect a running DRBD moves its meta-data there.
-    """
-    end = _length(path)
-    last = max(start, end - zeroing.PIECE)
-    _clear_end(path, start)
-    if zeroing.zero_if_cheap(call, path, last, end, deadline) < end - CLEARED:
-        return False
-    reached = zeroing.zero_if_cheap(call, path, start, last, deadline)
-    sync(system_path(path))
-    return reached == last
+def _add_volume(call: Call, path: str, size: int) -> None:
+    _, _, group, name = path.split("/")
+    options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
+    change(call, "lvcreate", *options, group)
 
 
-def create(call: Call, path: str, size: int, begun: bool, deadline: float, must_be_zeroed: bool = False) -> bool:
-    """Return whether the disk is zeroed; `deadline` limits the time for that.
+def _zero(call: Call, path: str, disk: Disk, start: int, deadline: float) -> Zeroed:
+    """Its tags decide, and not the plan, which may be older than the guest's data."""
+    before, kind = disk.unzeroed, NEW_TAG if NEW_TAG in disk.tags else OWN_TAG
+    while disk.unzeroed > start:
+        until = min(deadline, clock.monotonic() + SAVE_INTERVAL)
+        left = zeroing.zero_backwards(call, path, start, disk.unzeroed, until)
+        _retag(call, path, disk, kind, f"{UNZEROED_TAG}{left}")
+        if clock.monotonic() >= deadline:
+            break
+    return Zeroed(before - disk.unzeroed, disk.size - max(start, disk.unzeroed), disk.size - start)
 
-    A logical volume gets its final tag last, so that the next run recognises an unfinished one.
-    """
+
+def create(call: Call, path: str, size: int, begun: bool, overwritten: int, deadline: float) -> Zeroed:
+    """A logical volume gets its final tag last, so that the next run recognises an unfinished one."""
     if not _is_device(path):
         if os.path.lexists(system_path(path)):
             raise Failure(Exit.UNSAFE, f"{path} exists already, and is not a guest's disk")
         with open(os.open(system_path(path), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
             stream.truncate(size)
-        return True
-    _, _, group, name = path.split("/")
+        return Zeroed()
     if not begun:
-        options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
-        change(call, "lvcreate", *options, group)
-    is_zeroed = _clear(call, path, 0, deadline)
-    if must_be_zeroed and not is_zeroed:
-        zeroing.write_zeroes(call, path, _length(path))
-        is_zeroed = True
-    change(call, "lvchange", f"--deltag={NEW_TAG}", f"--addtag={OWN_TAG}", f"{group}/{name}")
-    return is_zeroed
+        _add_volume(call, path, size)
+    disk = _volume(call, path)
+    zeroed = _zero(call, path, disk, overwritten, deadline)
+    if zeroed.done == zeroed.total:
+        _retag(call, path, disk, OWN_TAG, *([f"{UNZEROED_TAG}{disk.unzeroed}"] if disk.unzeroed else []))
+    return zeroed
 
 
-def enlarge(call: Call, path: str, size: int, deadline: float) -> bool:
-    """Return whether the new space is zeroed."""
-    before = _length(path)
-    if before < size and _is_device(path):
-        change(call, "lvextend", f"--size={size}b", path.removeprefix("/dev/"))
-        return _clear(call, path, before, deadline)
-    if before < size:
+def forget_unzeroed(call: Call, path: str) -> None:
+    _retag(call, path, _volume(call, path), OWN_TAG)
+
+
+def prepare_space(call: Call, path: str, size: int, deadline: float) -> Zeroed:
+    """Zero what a logical volume lacks of `size`, in a volume of its own."""
+    extension, gain = extension_of(path), size - _length(path)
+    if gain <= 0:
+        return Zeroed()
+    found = _volumes(call).get(extension)
+    is_ours = found is not None and NEW_TAG in found.tags
+    if found and is_ours and found.size >= gain:
+        return _zero(call, extension, found, 0, deadline)
+    if is_ours:
+        remove(call, extension)
+    _add_volume(call, extension, gain)
+    return _zero(call, extension, _volume(call, extension), 0, deadline)
+
+
+def enlarge(call: Call, path: str, size: int) -> None:
+    if _length(path) >= size:
+        return
+    if not _is_device(path):
         change(call, "truncate", f"--size={size}", system_path(path))
-    return True
+        return
+    extents = [] if _volume(call, path).thin else _free_zeroed_extents(call, path, size)
+    change(call, "lvextend", f"--size={size}b", path.removeprefix("/dev/"), *extents)
+
+
+def _free_zeroed_extents(call: Call, path: str, size: int) -> list[str]:
+    """Return their ranges. LVM must not trim them as it frees them: a trimmed block can read as anything."""
+    prepare_space(call, path, size, inf)
+    name = extension_of(path).removeprefix("/dev/")
+    extents = output(call, "lvs", *LISTING, "seg_pe_ranges", name).split()
+    if not extents:  # lvextend would take any
+        raise Failure(Exit.UNAVAILABLE, f"lvs shows no extents of {name}")
+    change(call, "lvremove", "--yes", "--config=devices/issue_discards=0", name)
+    return extents
 
 
 def remove(call: Call, path: str) -> None:

@@ -98,7 +98,7 @@ def test_size_in_that_place_gives_a_zeroed_disk_once_the_old_volume_is_gone(pair
     remove(pair)
     for node in pair.nodes:
         node.lose(MIDDLE)
-    pair.define("mail", disks=["1M", "20M", "1M"])  # a smaller one is always zeroed
+    pair.define("mail", disks=["1M", "20M", "1M"])
     assert pair.apply() == ["mail: new empty disk 1"]
     assert volumes(pair) == [[0, 1, 2]] * 2 and not pair.run().rounds
     assert all(OLD not in node.file(MIDDLE).read_bytes() for node in pair.nodes)

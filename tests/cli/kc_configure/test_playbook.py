@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from kisscluster.base.config import load
 from kisscluster.configure.command.playbook import time_limit
 from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
 from tests.cli.node import put, within
@@ -136,14 +135,10 @@ def test_nothing_is_committed_if_the_playbook_fails_or_times_out(pair: Configure
     assert pair.call("kc-configure").returncode == 0 and len(pair.heads()) == 1
 
 
-@pytest.mark.parametrize(("vm", "timeout", "limit"), [("shop", 3600, 7 * 86400), ("shop", 60, 60), ("old", 3600, 3600)])
-@pytest.mark.parametrize("text", ["import:\n  - /a.vmdk", "import : /a", '"import": /a', "  import: /a"])
-def test_playbook_may_run_for_a_week_if_a_new_guest_imports_an_image(
-        pair: ConfigurePair, vm: str, timeout: int, limit: int, text: str) -> None:
-    pair.define(vm, text)
-    (pair.etc / "vm/old.conf").touch()
+@pytest.mark.parametrize(("timeout", "limit"), [(3600, 7 * 86400), (60, 60)])
+def test_playbook_may_run_for_a_week_because_zeroing_and_copying_take_hours(timeout: int, limit: int) -> None:
     call: Any = SimpleNamespace(timeout=timeout)
-    assert time_limit(call, load(str(pair.etc / "kisscluster.conf"), mine="node1")) == limit
+    assert time_limit(call) == limit
 
 
 @pytest.mark.needs("ansible-playbook")

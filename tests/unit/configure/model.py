@@ -50,6 +50,8 @@ class Node:
         (self.etc / "kisscluster.conf").write_text(CONF.format(fence=""))
         self.tags: dict[str, str] = {}  # by logical volume
         self.thin: set[str] = set()
+        self.layouts: dict[str, str] = {}  # of those that are neither thin nor linear
+        self.freed: dict[str, bytes] = {}  # the content of removed volumes, by their extents
         self.free = 100 * MIB
         self.ids: dict[str, int] = {}  # DRBD's identifier, by disk
         self.up: dict[str, dict[int, tuple[int, str]]] = {}  # minor and disk, by resource and volume
@@ -80,6 +82,9 @@ class Node:
     def volume(self, path: str, size: int, tags: str = "") -> None:
         self.tags[path] = tags
         self.file(path).write_bytes(OLD * size)
+
+    def layout(self, path: str) -> str:
+        return "thin,sparse" if path in self.thin else self.layouts.get(path, "linear")
 
     def settings(self, name: str) -> dict[str, str]:
         found = options(self.file(f"/etc/drbd.d/{name}.res").read_text())
@@ -215,7 +220,10 @@ class Node:
         elif verb == "resize":
             assert name in self.primary
             size = min(one.file(path).stat().st_size for one in self.pair.nodes)
-            os.truncate(self.device(name, int(number)), device_size(size))
+            with self.device(name, int(number)).open("ab") as device:
+                before = device.tell()
+                gain = self.file(path).read_bytes()[before : device_size(size)]
+                device.write((OLD * METADATA + gain[METADATA:])[: len(gain)])  # its old meta-data come first
             self.flush(name, int(number))
         else:
             assert verb == "disconnect"
@@ -225,10 +233,13 @@ class Node:
 
     def lvm(self, program: str, words: list[str]) -> Completed:
         given = dict(word.split("=", 1) for word in words if "=" in word)
+        extents = words.pop() if words[-1].startswith("/dev/sdb1:") else ""
         path, size = f"/dev/{words[-1]}", int(given.get("--size", "0").removesuffix("b"))
+        if "seg_pe_ranges" in words:
+            return Completed(0, f"  /dev/sdb1:{path}\n", "")
         if program == "lvs":
             rows = [
-                f"{path}|{self.file(path).stat().st_size}|{MIB}|{tags}|{'pool' if path in self.thin else ''}\n"
+                f"{path}|{self.file(path).stat().st_size}|{MIB}|{tags}|{self.layout(path)}\n"
                 for path, tags in self.tags.items()
             ]
             return Completed(0, "".join(rows), "")
@@ -239,10 +250,18 @@ class Node:
             assert f"{path}/{given['--name']}" not in self.tags
             self.volume(f"{path}/{given['--name']}", size, given["--addtag"])
         elif program == "lvchange":
-            self.tags[path] = given["--addtag"]
+            tags = [tag for tag in self.tags[path].split(",") if tag and f"--deltag={tag}" not in words]
+            tags += [word.partition("=")[2] for word in words if word.startswith("--addtag=")]
+            self.tags[path] = ",".join(tags)
         elif program == "lvextend":
-            os.truncate(self.file(path), size)
+            gain = size - self.file(path).stat().st_size
+            content = self.freed.pop(extents) if extents else (b"\0" if path in self.thin else OLD) * gain
+            assert len(content) >= gain
+            with self.file(path).open("ab") as disk:
+                disk.write(content[:gain])
         else:
+            if given.get("--config") == "devices/issue_discards=0":
+                self.freed[f"/dev/sdb1:{path}"] = self.file(path).read_bytes()
             assert not [disk for volumes in self.up.values() for _, disk in volumes.values() if disk == path]
             self.lose(path)
         return OK
@@ -272,10 +291,6 @@ class Node:
             return self.monitor(*words)
         if program == "kc-adjust":
             self.ids |= {path: WRITTEN for _, path in self.up[words[-1]].values()}
-        if words[:1] == ["--zero-range"]:
-            start, length = (int(word.partition("=")[2]) for word in words[1:3])
-            with open(words[-1], "r+b") as disk:
-                os.pwrite(disk.fileno(), bytes(length), start)
         if program == "sh":
             done = REAL_RUN(argv, 60)
             for name in self.primary:

@@ -94,7 +94,7 @@ def result(pair: Pair) -> object:
             file
             for part in ("etc", "state", "dev", "run/configure")
             for file in node.file(part).rglob("[!.]*")
-            if file.is_file()
+            if file.is_file() and file.parent.name != "compare.once"  # it only chooses the wording of an alarm
         ]
         return {str(file.relative_to(node.root)): hash(file.read_bytes()) for file in found}
 
@@ -270,11 +270,14 @@ def test_guest_created_for_a_restore_stays_stopped(pair: Pair) -> None:
     assert (pair.node1.state / "words/stopped/clone").read_text() == "yes 7"
 
 
-def test_added_disk_is_recorded_as_never_compared_between_the_nodes(pair: Pair) -> None:
+@pytest.mark.parametrize(("before", "after"), [
+    ("0:2048 1:99999 10:8", "0:2048 1:4008 10:8"), ("0:4008", "0:8104 1:4008")])
+def test_zeroed_space_is_recorded_as_equal_unless_space_before_it_was_never_compared(
+        pair: Pair, before: str, after: str) -> None:
     grow_and_add(pair)
-    pair.node1.mark("past/compare.once/old", "1700000000 0:2048 1:2048 10:8")
+    pair.node1.mark("past/compare.once/old", f"1700000000 {before}")
     pair.apply()
-    assert (pair.node1.state / "past/compare.once/old").read_text() == "1700000000 0:2048 10:8\n"
+    assert (pair.node1.state / "past/compare.once/old").read_text().partition(" ")[2] == f"{after}\n"
 
 
 def test_renamed_guest_remembers_that_its_store_refuses_deletions(pair: Pair) -> None:

@@ -3,7 +3,7 @@
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.job_history import Record, last_success
 from kisscluster.backup.nightly.schedule import UNWANTED, is_expected
-from kisscluster.backup.verify.compare_rules import Progress
+from kisscluster.backup.verify.compare_rules import Progress, compared_text, parse_compared
 from kisscluster.base import clock
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
@@ -70,6 +70,15 @@ def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Prob
     else:
         why = "the comparison is unfinished" if progress(local, vm.name) else "no comparison was started"
     return [problem("uncompared:overdue", vm.name, PEER if at == "peer" else "", reason=why)]
+
+
+def note_equal(local: LocalNode, name: str, volume: int, start: int, end: int) -> None:
+    """These bytes of a volume need no first comparison. The record has no gaps, so it must reach them."""
+    record = job_history.read(local, Past.COMPARE_ONCE, name)
+    compared = parse_compared(record.text) if record else {}
+    if start // 512 <= compared.get(volume, 0) < end // 512:
+        text = compared_text(compared | {volume: end // 512})
+        local.state.write(Var.PAST.folder(Past.COMPARE_ONCE) / name, str(Record(int(clock.wall()), text)))
 
 
 def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:

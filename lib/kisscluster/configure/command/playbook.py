@@ -1,6 +1,5 @@
 """Run the playbook `vms` for kc-configure, and read its report."""
 
-import glob
 import json
 import os
 import shlex
@@ -12,9 +11,8 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
-from kisscluster.base.config import Config, vm_names
+from kisscluster.base.config import Config
 from kisscluster.base.definition_text import DEFAULTS, NUMBERS
-from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.signals import fail_by_signals, is_under_nohup
@@ -34,7 +32,7 @@ END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
 MAX_PIPE_SIZE = 1 << 20
 PROGRESS_PREFIX = "%progress:"  # of the playbook's lines that name its current step
 LOG_LINES = 20
-TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
+TIMEOUT, PLAYBOOK_TIMEOUT = 3600, 7 * 86400  # seconds; zeroing a disk or copying an image takes hours
 
 
 class Outcome(NamedTuple):
@@ -56,12 +54,9 @@ class Outcome(NamedTuple):
         return is_chosen and file not in self.refused
 
 
-def time_limit(call: Call, config: Config) -> float:
-    """The seconds that the playbook may take. Unless --timeout sets another limit, it has time to copy images."""
-    work = config.definitions
-    new = set(glob.glob(f"{glob.escape(work)}/vm/*.yml")) - {f"{work}/vm/{vm}.yml" for vm in vm_names(config)}
-    copies = new and any(read_keys(file).get("import") for file in [*new, f"{work}/{DEFAULTS}"])
-    return COPY_TIMEOUT if copies and call.timeout == TIMEOUT else call.timeout
+def time_limit(call: Call) -> float:
+    """The seconds that the playbook may take. Each program that it runs on a node has a limit of its own."""
+    return PLAYBOOK_TIMEOUT if call.timeout == TIMEOUT else call.timeout
 
 
 @contextmanager
@@ -144,7 +139,7 @@ def run_playbook(call: Call, config: Config, peer: Peer | None) -> Outcome:
         argv = ["sh", "-c", script, call.run.path(Run.PLAYBOOK_LOG), *argv]
     status = 0
     if call.runner.announce(shlex.join(argv)):
-        status = wait_for_ansible(call, argv, time_limit(call, config))
+        status = wait_for_ansible(call, argv, time_limit(call))
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
     if call.run.has(Run.PLAYBOOK_REPORT) and not call.dry:
         with open(call.run.path(Run.PLAYBOOK_REPORT), encoding="utf-8") as stream:

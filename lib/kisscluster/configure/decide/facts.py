@@ -7,12 +7,18 @@ from urllib.parse import quote
 from kisscluster.base.definition_text import MIB, POOL
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
-OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
+OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; a new one is not ready for DRBD yet
+UNZEROED_TAG = "kisscluster_unzeroed_"  # and a number: so many bytes at the volume's beginning may have old data
 
 
 def pool_of(path: str) -> str:
     """The volume group of a disk, or the folder of a file."""
     return path.rpartition("/")[0].removeprefix("/dev/").rstrip("/")
+
+
+def extension_of(path: str) -> str:
+    """The logical volume in which the new space of a disk is zeroed. No guest's name has a plus."""
+    return f"{path}+new"
 
 
 def register_key(kind: str, path: str) -> str:
@@ -99,10 +105,18 @@ class Disk:
     thin: bool = False
     fixed: bool = False  # a partition or the like, which cannot be enlarged or removed
     data: str = "it exists already, and is not a guest's disk"
+    linear: bool = True  # not striped, mirrored or cached by LVM
 
     @property
     def tagged(self) -> bool:
         return OWN_TAG in self.tags or NEW_TAG in self.tags
+
+    @property
+    def unzeroed(self) -> int:
+        """Bytes at its beginning that still have to be zeroed or overwritten."""
+        numbers = [tag.removeprefix(UNZEROED_TAG) for tag in self.tags if tag.startswith(UNZEROED_TAG)]
+        found = max(map(int, filter(str.isdecimal, numbers)), default=self.size if NEW_TAG in self.tags else 0)
+        return min(found, self.size)
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """From the definitions and the facts of the nodes to a plan."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from functools import cached_property
@@ -8,17 +8,19 @@ from itertools import chain, product
 
 from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
-from kisscluster.configure.decide import bad_sizes, numbers, refusals, seed_refusals, stages, suspicions
+from kisscluster.base.definition_text import GIB
+from kisscluster.configure.decide import bad_sizes, new_space, numbers, refusals, seed_refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
 from kisscluster.configure.decide.numbers import Ledger, Record
-from kisscluster.configure.decide.progress import announcement
+from kisscluster.configure.decide.progress import announcement, zeroing_announcement
 from kisscluster.configure.decide.register import Register
 from kisscluster.configure.decide.steps import CopyPiece, Plan, Step
 
 WAITS = "{}: only {} is reachable, so new guests, new or larger disks, renames and removals wait for its peer"
 UNDEFINED = "{0} has no definition, and is left as it is. To remove it, write state: absent into vm/{0}.yml"
+MUCH_TO_ZERO = GIB  # bytes
 
 
 def plan(request: Request, nodes: Sequence[Node]) -> Plan:
@@ -128,8 +130,8 @@ class Attempt:
                 room[node.name, pool] += disk.size
         return [error for guest in self.present for error in refusals.of_room(guest, room)]
 
-    def _rounds(self, pieces: dict[str, list[CopyPiece]]) -> list[list[Step]]:
-        """All guests share their rounds. Only a guest with images follows later, so that it holds up no other."""
+    def _rounds(self, pieces: dict[str, list[CopyPiece]], slow: Collection[str]) -> list[list[Step]]:
+        """Guests share their rounds. Those with much to zero (`slow`) or with images follow, and hold up no other."""
 
         def rounds(guests: list[Guest], *kinds: stages.Stage) -> list[list[Step]]:
             return [[step for guest in guests for step in stages.take(stage, guest)] for stage in kinds]
@@ -138,10 +140,13 @@ class Attempt:
         out = rounds(self.absent + self.present, stages.mark, stages.release)
         out[0] = self.register.steps() + out[0]
         out += rounds(self.absent, stages.remove_disks, stages.forget_disks, self.register.close)
-        out += rounds(self.present, bad_sizes.rewrite_ends)
-        out += rounds(self.present, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
-        out += rounds(self.present, stages.grow)
-        out += rounds([guest for guest in self.present if not guest.fills], *last)
+        out += rounds(self.absent + self.present, new_space.drop_extensions)
+        for is_slow in (False, True):
+            guests = [guest for guest in self.present if (guest.name in slow) == is_slow]
+            out += rounds(guests, new_space.provide, bad_sizes.rewrite_ends)
+            out += rounds(guests, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
+            out += rounds(guests, stages.enlarge, stages.grow)
+            out += rounds([guest for guest in guests if not guest.fills], *last)
         for guest in [guest for guest in self.present if guest.fills]:
             out += [[piece] for piece in pieces[guest.name]]
             out += rounds([guest], *last)
@@ -154,11 +159,14 @@ class Attempt:
         # a guest whose file was renamed without `was` must not be offered for removal
         undefined = [UNDEFINED.format(name) for name in self.undefined if name not in refusal.old_names]
         seeds = [guest.seed.announcement for guest in self.present if guest.seed]
+        to_zero = {guest.name: max(new_space.to_zero(guest, node) for node in self.nodes) for guest in self.present}
+        slow = {name: zeroing_announcement(name, size) for name, size in to_zero.items() if size > MUCH_TO_ZERO}
+        copies = [announcement(name, its[-1].total) for name, its in pieces.items()]
         return replace(
             refusal,
-            rounds=self._rounds(pieces),
+            rounds=self._rounds(pieces, slow),
             numbers="" if entries == self.folder.numbers else numbers.text(entries),
-            announcements=undefined + seeds + [announcement(name, its[-1].total) for name, its in pieces.items()],
+            announcements=[*undefined, *seeds, *slow.values(), *copies],
             notes=list(dict.fromkeys(self.notes)),
             renamed={one.file: f"vm/{one.was}.yml" for one in defined.values() if one.was and one.was not in defined},
         )

@@ -11,9 +11,9 @@ from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
-from kisscluster.configure.decide import bad_sizes, cloud_init, conf_text, resource_text
+from kisscluster.configure.decide import bad_sizes, cloud_init, conf_text, new_space, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
-from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of, removal_key
+from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, extension_of, pool_of, removal_key
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.stages import COPY_MARKS, grow
 from kisscluster.configure.decide.suspicions import how_to_delete
@@ -286,6 +286,9 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
     elif not fixed and disk.size >= guest.volume_size(volume) + disk.extent:
         why = "a disk is never made smaller: expected its earlier size; "
         why += f"with DRBD's meta-data it has {disk.size >> 20}M"
+    elif new_space.is_enlarged(guest, node, volume) and not (disk.linear or disk.thin):
+        why = f"expected a linear or thin volume, because the new space of {path} has to be zeroed beforehand: "
+        why += "enlarge it with lvextend on both nodes, and zero that space yourself"
     elif data not in list(Data):
         why = f"{path}: {data}"
     elif data == Data.NO_METADATA and guest.is_theirs(node, volume):
@@ -309,7 +312,8 @@ def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
         elif not extent:  # files are sparse
             why = f"{pool} has {node.room[pool] >> 20} MiB in total" if size > node.room[pool] else ""
         else:
-            more = -(-size // extent) * extent - (disk.size if disk else 0)
+            taken = [node.disks[path].size for path in (volume.path, extension_of(volume.path)) if path in node.disks]
+            more = max(0, -(-size // extent) * extent - sum(taken))
             free = left[node.name, pool]
             left[node.name, pool] -= more
             if more > free >= 0:

@@ -12,8 +12,8 @@ from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP
 from kisscluster.base.definition_text import MIB, size_text
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.configure.decide import conf_text, steps
-from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Volume
+from kisscluster.configure.decide import conf_text, new_space, steps
+from kisscluster.configure.decide.facts import Data, Node, Volume
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, without_metadata
 from kisscluster.configure.decide.steps import Step
 from kisscluster.hypervisor.hardware import volume_name
@@ -85,16 +85,8 @@ def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
 
 
 def attach(guest: Guest, node: Node) -> Iterator[Step]:
-    """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
     found = guest.resource(node) if guest.name in node.resources else None
     state = guest.state(node)
-    wanted = [(one, node.disks.get(one.path), guest.volume_size(one)) for one in guest.volumes]
-    for volume, disk, size in wanted:
-        if not disk or NEW_TAG in disk.tags:
-            has_data = not all(guest.is_empty(one, volume) for one in guest.nodes)
-            resynced = has_data and guest.size_in_use(volume) >= guest.sizes[volume.number]
-            is_replacement = guest.was_removed(volume) and not resynced
-            yield steps.CreateDisk(volume.path, size, bool(disk), resynced, must_be_zeroed=is_replacement)
     text = "" if guest.keeps_resource(node) else guest.resource_text(node)
     if found and found.text == text:
         text = ""
@@ -108,11 +100,6 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
         is_secondary = found is not None and state is not None and not state.primary
         reconnect = drops or (is_secondary and lacks_volumes)
         yield steps.Attach(text, new, guest.blank, reconnect, words=_attach_words(guest, node, bool(text)))
-    for volume, disk, size in wanted:
-        can_grow = not guest.is_fixed(node, volume) and not is_alone(guest.nodes)
-        if disk and disk.size < size and can_grow:
-            grows = guest.size_in_use(volume) < _size_to_use(guest, volume)  # then Grow reports it
-            yield steps.EnlargeDisk(volume.path, size, disk.thin, words="" if grows else _grown(guest, volume))
     if _joins(guest, node):
         yield steps.Define(guest.conf, words=f"added to {node.name}")
 
@@ -162,15 +149,25 @@ def let_start(guest: Guest, node: Node) -> Iterator[Step]:
         yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
 
+def enlarge(guest: Guest, node: Node) -> Iterator[Step]:
+    """After the disks are up and connected: DRBD looks for its meta-data at their end, and grows as it connects."""
+    for volume in guest.volumes:
+        if new_space.is_enlarged(guest, node, volume):
+            grows = guest.size_in_use(volume) < _size_to_use(guest, volume)  # then Grow reports it
+            words = "" if grows else _grown(guest, volume)
+            yield steps.EnlargeDisk(volume.path, guest.volume_size(volume), words=words)
+
+
 def grow(guest: Guest, node: Node) -> Iterator[Step]:
     if is_alone(guest.nodes):
         return
     for volume in guest.volumes:
         size, now = _size_to_use(guest, volume), guest.size_in_use(volume)
         new = all(guest.data(one, volume) == Data.NO_METADATA for one in guest.nodes)
+        fits = new and not any(new_space.is_enlarged(guest, one, volume) for one in guest.nodes)
         begun = any(steps.note(guest.name, volume.number) in one.unfinished for one in guest.nodes)
         is_due = now < size or begun
-        if is_due and not new and not guest.is_fixed(node, volume):
+        if is_due and not fits and not guest.is_fixed(node, volume):
             yield steps.Grow(volume.number, size, node is guest.home, words=_grown(guest, volume) if now else "")
 
 
@@ -197,6 +194,8 @@ def _starts(guest: Guest) -> bool:
 
 
 def finish(guest: Guest, node: Node) -> Iterator[Step]:
+    yield from new_space.forget_unzeroed(guest, node)
+    yield from new_space.note_equal(guest, node)
     if guest.fills:
         yield steps.Mark(Var.IMPORT.of(guest.name), False)
     if _starts(guest):

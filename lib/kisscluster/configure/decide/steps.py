@@ -56,14 +56,30 @@ class Release(Step):
 
 
 @dataclass
-class CreateDisk(Step):
-    """`begun`: the logical volume exists, but its end is not zeroed."""
+class Zeroing(Step):
+    """A step that can take hours. It pauses after its caller's `seconds`, and is taken again as `begun`."""
 
     path: str
-    size: int
-    begun: bool = False
-    resynced: bool = False  # DRBD will overwrite all of it with the other copy
-    must_be_zeroed: bool = False  # however long that takes: LVM may reuse the space of the guest's removed disk
+    size: int  # of the whole disk
+    begun: bool = False  # its logical volume exists
+    seconds: float | None = field(default=None, kw_only=True)
+
+
+@dataclass
+class CreateDisk(Zeroing):
+    overwritten: int = 0  # bytes at its beginning that an image or a resync fills
+
+
+@dataclass
+class PrepareSpace(Zeroing):
+    """Zero the space that a disk is to gain."""
+
+
+@dataclass
+class ForgetUnzeroed(Step):
+    """The beginning of the disk is filled, or DRBD fills it before anybody can read it."""
+
+    path: str
 
 
 @dataclass
@@ -77,7 +93,6 @@ class RewriteEnd(Step):
 class EnlargeDisk(Step):
     path: str
     size: int
-    thin: bool = False  # its new space reads as zeroes by itself
 
 
 @dataclass
@@ -114,6 +129,14 @@ class Grow(Step):
     volume: int
     size: int
     home: bool
+
+
+@dataclass
+class NoteEqual(Step):
+    """Both copies of a volume are equal from byte `start` on. So a difference there is damage, and no old data."""
+
+    volume: int
+    start: int
 
 
 @dataclass

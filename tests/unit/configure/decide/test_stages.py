@@ -106,8 +106,8 @@ def test_a_new_node_gets_the_guests_by_resync_and_needs_no_image(pair: Pair) -> 
     pair.node1.start("shop")
     pair.nodes[1] = pair.node2 = Node("node2", pair.base / "new", pair)
     pair.image("shop", 1024)
-    (steps,) = pair.run(check=True).rounds  # node1 may die after any round, and then waits for node2 to start it
-    assert list(map(kind, steps)) == ["CreateDisk", "Attach", "Define"]
+    rounds = pair.run(check=True).rounds  # node1 may die after any round, and then waits for node2 to start it
+    assert [list(map(kind, steps)) for steps in rounds] == [["CreateDisk"], ["Attach", "Define"]]
     assert pair.apply() == ["shop: new copy on node2, DRBD fills it, added to node2"]
     assert pair.holds("/dev/vg0/shop", pair.image("shop")) and image not in "".join(pair.node2.calls)
 

@@ -112,7 +112,7 @@ QEMU = ("mkdir -p /run/kisscluster/vm/old && qemu-system-x86_64 -M none -display
 
 
 @pytest.mark.hours
-def test_disk_of_a_bad_size_is_enlarged_and_the_peer_gets_the_running_guests_end(site: Site) -> None:
+def test_disk_of_a_bad_size_is_enlarged_once_its_ends_are_equal(site: Site) -> None:
     nodes, place = site.nodes, BAD_DEVICE // LAST_WORD - 1
     nodes.both("truncate -s 8G /srv/pv && vgcreate vg2 $(losetup --find --show /srv/pv)", SLOW)
     site.define("old", "disks: [6900M]\npool: vg2\n")
@@ -127,6 +127,13 @@ def test_disk_of_a_bad_size_is_enlarged_and_the_peer_gets_the_running_guests_end
     assert running != stale and int(nodes.run("node1", size).stdout) * 512 == BAD_DEVICE
 
     site.define("old", "disks: [7000M]\npool: vg2\n")
+    assert "its copies differ there" in site.play().errors[0]
+    # What kc-compare and its --mend do
+    nodes.run("node1", f"drbdadm verify --start={place * LAST_WORD // 512} old && "
+                       "until drbdsetup status --statistics old | grep -q out-of-sync:256; do sleep 1; done && "
+                       "drbdadm disconnect old && drbdadm connect old", SLOW)
+    nodes.wait(lambda: nodes.both(read_end, SLOW) == [running, running], SLOW, "the end is resynced")
+    nodes.both("drbdadm wait-sync old", SLOW)
     assert site.apply() == ["old: disk 0 grown to 7040M"]
     assert nodes.both(read_end, SLOW) == [running, running]
     (grown,) = {int(sectors) * 512 for sectors in nodes.both(size)}

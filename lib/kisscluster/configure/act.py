@@ -23,7 +23,6 @@ from kisscluster.cluster.act import cut_resync, markers
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.flags import clear_failure, set_flag
-from kisscluster.cluster.decide.drbd_config import LAST_WORD
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_connect
@@ -34,13 +33,12 @@ from kisscluster.configure.decide import new_space, resource_text, steps
 from kisscluster.configure.decide.guest import with_metadata
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
-from kisscluster.hypervisor import block_filters, qemu
-from kisscluster.hypervisor.flushing import flush_both_copies, rewrite
+from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor.flushing import flush_both_copies
 from kisscluster.hypervisor.hardware import volume_name
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
-QMP_TIMEOUT = 60.0  # seconds; a pause waits until the guest's disks are flushed
 JOURNAL_WINDOW = 600.0  # seconds; a guest may have failed before the round began
 REFUSED_BY_PEER = "State change failed: (-10)"
 IN_HANDSHAKE = "(-18)"  # "In transient state"
@@ -101,8 +99,6 @@ class Actor:
                 self._zero(step)
             case steps.ForgetUnzeroed():
                 disks.forget_unzeroed(call, step.path)
-            case steps.RewriteEnd():
-                self._rewrite_end(step)
             case steps.EnlargeDisk():
                 disks.enlarge(call, step.path, step.size)
             case steps.RemoveDisk():
@@ -163,33 +159,6 @@ class Actor:
         with Undo(lambda _: self._demote(name)):
             change(self.call, "drbdadm", "primary", name)
             yield
-
-    @contextmanager
-    def _paused(self, name: str) -> Iterator[None]:
-        """The guest continues even if this process is killed. One that a person has paused stays paused."""
-        run = self.local.run
-        with qemu.connect(run.root, name, QMP_TIMEOUT) as qmp:
-            was_running = qmp.execute("query-status").get("status") == "running"
-
-        def resume(_: str) -> None:
-            if was_running and not qemu.Process(run, name).gone(0):
-                with qemu.connect(run.root, name, QMP_TIMEOUT) as again:
-                    block_filters.resume(again)
-
-        with Undo(resume), qemu.connect(run.root, name, QMP_TIMEOUT) as qmp, block_filters.at_rest(qmp):
-            yield
-
-    def _rewrite_end(self, step: steps.RewriteEnd) -> None:
-        """A write of the guest between our read and our write would be lost. The lock keeps a start and a move out."""
-        name, device = step.guest, f"{kernel.by_res()}/{step.guest}/{step.volume}"
-        with self.call.locked(Lock.GUEST.of(name)):
-            state = kernel.read().get(name)
-            if not state or not state.even or state.peer_role == "Primary":
-                raise Failure(Exit.UNSAFE, f"the state of its disk has changed {MEANWHILE}")
-            start = (kernel.sizes(name)[step.volume] - 1) // LAST_WORD * LAST_WORD
-            with self._paused(name) if state.primary else self._promoted(name):
-                rewrite(device, start, LAST_WORD)
-                flush_both_copies([device])
 
     def _release(self, step: steps.Release) -> None:
         file = system_path(resource_text.FILE.format(step.name))

@@ -1,5 +1,6 @@
 """Gather a node's facts for the planner. No program is started for a guest whose disks are up and usable."""
 
+import hashlib
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -11,9 +12,10 @@ from kisscluster.base.definition_text import is_absent
 from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.permissions import is_public
-from kisscluster.base.state import system_path
+from kisscluster.base.state import errors_name_file, system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import FlagFolder, VarFolder
+from kisscluster.cluster.decide.drbd_config import LAST_WORD
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE, version_key
 from kisscluster.cluster.observe import kernel, state_files
@@ -102,7 +104,16 @@ def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tu
             resource.state = str(states[name])
             resource.sizes = {str(number): size for number, size in kernel.sizes(name).items()}
             resource.bad_sizes = volumes_of_bad_size(name)
+            at_risk = [one for one in resource.volumes if one.number in resource.bad_sizes and states[name].even]
+            resource.ends = {str(one.number): _end(one.path, resource.sizes[str(one.number)]) for one in at_risk}
         yield name, resource
+
+
+def _end(path: str, size: int) -> str:
+    """`size`: that of the DRBD device above it. DRBD writes past the page cache."""
+    with errors_name_file(path), open(system_path(path), "rb", buffering=0) as disk:
+        os.posix_fadvise(disk.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return hashlib.sha256(os.pread(disk.fileno(), LAST_WORD, size - LAST_WORD)).hexdigest()
 
 
 def _marks(local: LocalNode) -> set[str]:

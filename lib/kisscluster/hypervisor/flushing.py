@@ -15,14 +15,9 @@ def flush_both_copies(devices: Iterable[str]) -> None:
     lost. But the peer confirms no later write before it has flushed. So one block is written again, unchanged.
     """
     for path in devices:
-        rewrite(path, 0, BLOCK)
-
-
-def rewrite(path: str, start: int, length: int) -> None:
-    """Flush the device, and write these bytes of this node's copy to both copies. Nothing else may write to it."""
-    with errors_name_file(path), open(path, "r+b", buffering=0) as device:
-        fd = device.fileno()
-        os.fsync(fd)
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)  # QEMU and qemu-img bypass the page cache
-        os.pwrite(fd, os.pread(fd, length, start), start)
-        os.fsync(fd)
+        with errors_name_file(path), open(path, "r+b", buffering=0) as device:
+            fd = device.fileno()
+            os.fsync(fd)
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)  # QEMU and qemu-img bypass the page cache
+            os.pwrite(fd, os.pread(fd, BLOCK, 0), 0)
+            os.fsync(fd)

@@ -2,20 +2,17 @@
 
 from collections.abc import Iterator
 
-from kisscluster.configure.decide import steps
 from kisscluster.configure.decide.definitions import Error
-from kisscluster.configure.decide.facts import Node
+from kisscluster.configure.decide.facts import Volume
 from kisscluster.configure.decide.guest import Guest
-from kisscluster.configure.decide.steps import Step
 
 BAD_SIZE = "at this size, DRBD can leave the last 256 KiB out of a resync"
 
 
-def rewrite_ends(guest: Guest, node: Node) -> Iterator[Step]:
-    """Before the disks are enlarged: DRBD then grows by itself at a reconnect, and the old end is no longer known."""
-    source = next((one for one in guest.nodes if (state := guest.state(one)) and state.primary), guest.home)
-    if node is source and guest.in_sync:
-        yield from (steps.RewriteEnd(volume.number) for volume in filter(guest.leaves_bad_size, guest.volumes))
+def _ends_differ(guest: Guest, volume: Volume) -> bool:
+    """Either copy may be the stale one, so a person chooses. After the enlargement no alarm would show the cause."""
+    resources = filter(None, map(guest.resource, guest.nodes))
+    return len({found.ends.get(str(volume.number)) for found in resources}) > 1
 
 
 def errors(guest: Guest) -> Iterator[Error]:
@@ -29,6 +26,8 @@ def errors(guest: Guest) -> Iterator[Error]:
         elif len(guest.nodes) > 1 and not guest.in_sync and not is_fixed and (begins_to_grow or not guest.exists):
             why = "it cannot grow while the guest's disks or configurations differ between the nodes: "
             why += "wait for the resync, or first apply its earlier size"
+        elif guest.in_sync and _ends_differ(guest, volume):
+            why = "its copies differ there: see `size` in /usr/share/doc/kisscluster/trouble.md"
         else:
             continue
         yield guest.definition.wrong("disks", f"{volume.path}: {BAD_SIZE}, and {why}")

@@ -81,6 +81,7 @@ class Resource(Numbers):
     state: str = ""  # as Drbd.parse reads it; empty if the resource is down
     sizes: dict[str, int] = field(default_factory=dict)  # bytes of each volume that is up, by its number
     bad_sizes: list[int] = field(default_factory=list)  # those of them whose size DRBD mishandles
+    ends: dict[str, str] = field(default_factory=dict)  # by the number of such a volume: a digest of its last 256 KiB
 
     def has(self, number: int) -> bool:
         """In its file, or still in the kernel."""

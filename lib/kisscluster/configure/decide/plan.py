@@ -9,7 +9,7 @@ from itertools import chain, product
 from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import GIB
-from kisscluster.configure.decide import bad_sizes, new_space, numbers, refusals, seed_refusals, stages, suspicions
+from kisscluster.configure.decide import new_space, numbers, refusals, seed_refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
@@ -144,7 +144,7 @@ class Attempt:
         out += rounds(self.absent + self.present, new_space.drop_extensions)
         for is_slow in (False, True):
             guests = [guest for guest in self.present if (guest.name in slow) == is_slow]
-            out += rounds(guests, new_space.provide, bad_sizes.rewrite_ends)
+            out += rounds(guests, new_space.provide)
             out += rounds(guests, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
             out += rounds(guests, stages.enlarge, stages.grow)
             out += rounds([guest for guest in guests if not guest.fills], *last)

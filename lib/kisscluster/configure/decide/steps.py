@@ -97,13 +97,6 @@ class ForgetUnzeroed(Step):
 
 
 @dataclass
-class RewriteEnd(Step):
-    """Copy the end of a volume to the peer, where a resync may have left it out."""
-
-    volume: int
-
-
-@dataclass
 class EnlargeDisk(Step):
     path: str
     size: int

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 
@@ -14,12 +12,10 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.configure.decide import guest
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Disk
 from kisscluster.configure.decide.steps import CreateDisk, EnlargeDisk
-from kisscluster.hypervisor import qemu
 from tests.cli.node import put
 from tests.unit.configure import model
 from tests.unit.configure.model import MIB, Died, Node, Pair
 from tests.unit.configure.planned import WEB, empty_nodes, planned, request_for
-from tests.unit.hypervisor.fake_qemu import serving_qmp
 
 DISK, END = "/dev/vg0/db", 256 << 10
 BAD_DEVICE = 3 * MIB - END  # the fixture gives the model larger meta-data
@@ -60,88 +56,41 @@ def test_new_copy_of_a_volume_of_such_a_size_gets_the_same_size() -> None:
 
 @pytest.fixture
 def events(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The guest db has such a disk. The list gets each node's writes to the end of its device, and its lvextend."""
+    """The guest db has such a disk. The list gets each node's lvextend."""
     found: list[str] = []
-    pwrite = os.pwrite
-
-    def write(fd: int, data: bytes, start: int) -> int:
-        if (start, len(data)) == (BAD_DEVICE - END, END) and "/drbd" in os.readlink(f"/proc/self/fd/{fd}"):
-            found.append(f"end from {os.environ['KC_NODE']}")
-        return pwrite(fd, data, start)
-
     pair.define("db", disks=["2M"])
     pair.apply()
     monkeypatch.setattr(guest, "BITMAP_SPAN", MIB)
     monkeypatch.setattr(guest, "FIXED_METADATA", 244 << 10)
     monkeypatch.setattr(model, "device_size", guest.without_metadata)
     monkeypatch.setattr(kernel, "device_size", lambda device: os.stat(system_path(f"/dev/{device}")).st_size)
-    monkeypatch.setattr(os, "pwrite", write)
     for node in pair.nodes:
         os.truncate(node.device("db", 0), BAD_DEVICE)
     pair.before_change = lambda _, what: found.append("lvextend") if what.startswith("lvextend") else None
     return found
 
 
-@contextmanager
-def running(node: Node, events: list[str], status: str = "running") -> Iterator[None]:
-    def answer(command: str) -> object:
-        nonlocal status
-        if command in ("stop", "cont"):
-            events.append(command)
-            status = "paused" if command == "stop" else "running"
-        return {"status": status}
-
-    node.start("db")
-    (node.run / "vm/db").mkdir(parents=True)
-    with serving_qmp(node.run / "vm/db/qmp", answer):
-        yield
-
-
 def device_sizes(pair: Pair) -> set[int]:
     return {node.device("db", 0).stat().st_size for node in pair.nodes}
 
 
-def test_stopped_guest_gets_its_home_nodes_end_on_both_copies_and_then_a_larger_disk(
-        pair: Pair, events: list[str]) -> None:
-    assert pair.apply() == GROWN and events == ["end from node1", "lvextend", "lvextend"]
-    assert device_sizes(pair) == {4 * MIB - (260 << 10)} and not pair.node1.primary
-    assert not pair.run().rounds
+def write_end(node: Node, data: bytes) -> None:
+    with open(node.file(DISK), "r+b") as disk:
+        os.pwrite(disk.fileno(), data, BAD_DEVICE - END)
 
 
-@pytest.mark.parametrize(("status", "expected"), [
-    ("running", ["stop", "end from node2", "cont"]), ("paused", ["end from node2"])])
-def test_running_guests_end_is_copied_while_it_is_paused(
-        pair: Pair, events: list[str], status: str, expected: list[str]) -> None:
-    with running(pair.node2, events, status):
-        assert pair.apply() == GROWN
-    assert events == [*expected, "lvextend", "lvextend"]
-    assert {pair.node2.guests["db"]["disk0"]} == device_sizes(pair) != {BAD_DEVICE}
+def test_disk_with_equal_ends_is_enlarged(pair: Pair, events: list[str]) -> None:
+    assert pair.apply() == GROWN and events == ["lvextend", "lvextend"]
+    assert device_sizes(pair) == {4 * MIB - (260 << 10)} and not pair.run().rounds
 
 
-def test_guest_continues_if_its_monitor_was_lost_during_the_pause(
-        pair: Pair, events: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    sessions, connect = [], qemu.connect
-
-    def recorded(run_dir: str, name: str, timeout: float) -> object:
-        sessions.append(connect(run_dir, name, timeout))
-        return sessions[-1]
-
-    monkeypatch.setattr(qemu, "connect", recorded)
-    monkeypatch.setattr(qemu.Process, "gone", lambda *_: False)
-    pair.fsync = lambda _: sessions[-1].socket.shutdown(2) if events == ["stop"] else None
-    with running(pair.node1, events):
-        assert pair.run().errors
-    assert events == ["stop", "end from node1", "cont"]
-
-
-def test_primary_disk_without_a_qemu_that_answers_is_left_as_it_is(pair: Pair, events: list[str]) -> None:
-    pair.node1.start("db")
-    assert pair.run().errors and not events
-
-
-def test_end_is_also_copied_if_the_definition_enlarges_the_disk(pair: Pair, events: list[str]) -> None:
-    pair.define("db", disks=["6M"])
-    assert pair.apply() == ["db: disk 0 grown to 6M"] and events[0] == "end from node1"
+@pytest.mark.parametrize("size", ["2M", "6M"])
+def test_disk_whose_ends_differ_is_refused_until_they_are_equal(pair: Pair, events: list[str], size: str) -> None:
+    write_end(pair.node2, b"only here")
+    pair.define("db", disks=[size])
+    assert "its copies differ there" in pair.refusal() and not events
+    write_end(pair.node1, b"only here")
+    assert "grown" in pair.apply()[0]
 
 
 @pytest.mark.parametrize("program", ["lvextend", "drbdadm -- --assume-clean"])

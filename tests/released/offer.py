@@ -158,12 +158,23 @@ def variables(specified: Mapping[str, Any]) -> dict[str, Any]:
     return out
 
 
+def checked_words(role: Path) -> dict[str, list[str]]:
+    """The choices that a role checks by itself, because Ansible's would refuse capitals."""
+    places = [yaml.safe_load(file.read_text()) for file in role.glob("vars/main.yml")]
+    for file in role.glob("tasks/check.yml"):
+        places += [task.get("vars", {}) for task in yaml.safe_load(file.read_text())]
+    return {name: words for place in places for name, words in place.get("kisscluster_words", {}).items()}
+
+
 def roles() -> dict[str, Any]:
     """Each with its entry points and what these take together."""
     found = {}
     for path in COLLECTION.glob("roles/*/meta/argument_specs.yml"):
         entries = yaml.safe_load(path.read_text())["argument_specs"]
         options = {name: option for entry in entries.values() for name, option in entry["options"].items()}
+        for name, words in checked_words(path.parents[1]).items():
+            if name in options:
+                options[name]["choices"] = words
         found[path.parts[-3]] = {"entries": list(entries), "variables": variables(options)}
     return found
 

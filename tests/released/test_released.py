@@ -39,7 +39,7 @@ def lost(old: Any, new: Any, where: str) -> Iterator[str]:
         for key, value in old.items():
             if key in new:
                 yield from lost(value, new[key], f"{where}: {key}")
-            elif not (key == "choices" and new.get("any")):
+            else:
                 yield f"{where}: {key} is gone"
     elif isinstance(old, list) and isinstance(new, list):
         if where.split(": ")[-1] in DEMANDS:

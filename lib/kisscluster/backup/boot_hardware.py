@@ -54,6 +54,7 @@ def check_hardware(config: Config, vm: Vm, had: Hardware, source: str, again: st
         edit = _edit(file, {key: f"{key} = {_as_conf(value)}" for key, value in wanted.items()})
         lines += ["if the playbook `vms` defines it, apply those keys there; otherwise type on both nodes:"]
         lines += [f"  {edit}", "then type:", f"  {again}"]
+    lines.append("if you keep the present system after all, undo that edit before its next start or a failover")
     raise Failure(Exit.CONFIG, "\n".join(lines))
 
 

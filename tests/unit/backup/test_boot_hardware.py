@@ -53,6 +53,7 @@ def type_edit(config: Config, had: dict[str, Any]) -> None:
     with pytest.raises(Failure) as refused:
         check_hardware(config, VM._replace(slot=(160,)), had, "backup", "kc-restore web1")
     [edit] = [line for line in str(refused.value).splitlines() if line.startswith("  sed")]
+    assert "undo that edit" in str(refused.value)
     subprocess.run(edit, shell=True, check=True)
 
 

@@ -12,7 +12,8 @@ from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.hours
 
-LOG = "/proc/$(cat /run/kisscluster/vm/web1/pid)/root/run/kisscluster/console/output"
+TMPFS = "/proc/$(cat /run/kisscluster/vm/web1/pid)/root/run/kisscluster/console"  # QEMU's events are there, too
+LOG = f"{TMPFS}/output"
 
 
 @pytest.fixture
@@ -33,7 +34,7 @@ def test_console_shows_earlier_output_and_a_full_log_does_not_stop_the_guest(unh
 
     pair.wait(lambda: "." * 40 in console(), 30, "the earlier dots")
     # The lock keeps the tick away, so the log stays full until the guest has printed ten more dots.
-    flood = (f"yes flood | head -c 8M >> {LOG}; du -k {LOG}; "
+    flood = (f"yes flood | head -c 8M >> {LOG}; du -sk {TMPFS}; "
              "socat -u UNIX-CONNECT:/run/kisscluster/vm/web1/serial,readbytes=10 -")
     untrimmed = f"flock /run/kisscluster/lock/housekeeping sh -c '{flood}'"
     used, _, dots = pair.run("node1", untrimmed, timeout=30).stdout.split()

@@ -67,8 +67,11 @@ def _as_conf(value: object) -> str:
 
 
 def _edit(file: str, lines: Mapping[str, str]) -> str:
-    """The command that replaces these keys. A list may have one line for each item, and the last line no end."""
+    """The command that replaces these keys. A list may have one line for each item, and the last line no end.
+
+    A line of three dots would end the YAML document before the new keys.
+    """
     items = "/^slot *:/,/^[a-z]/{/^ *-/d}; " if "slot" in lines else ""
-    remove = shlex.join(["sed", "-Ei", f"{items}/^ *({'|'.join(lines)}) *[:=]/d", file])
+    remove = shlex.join(["sed", "-Ei", f"{items}/^[.]{{3}}$/d; /^ *({'|'.join(lines)}) *[:=]/d", file])
     append = shlex.join(["printf", r"%s\n", "", *lines.values()])
     return f"{remove} && {append} >> {shlex.quote(file)}"

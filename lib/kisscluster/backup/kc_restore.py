@@ -24,7 +24,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", action="store_true", help="do not ask")
     parser.add_argument("--any-hardware", action="store_true", help="restore even if the guest's hardware has changed")
     parser.add_argument("--fetch", action="store_true", help="unpack an archive before the guest is stopped")
-    scratch_option(parser, "unpacking the qcow2 images of an archive")
+    scratch_option(parser, "--fetch, and for an archive's qcow2 images")
 
 
 def work(call: Call) -> int:

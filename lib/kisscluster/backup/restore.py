@@ -61,7 +61,10 @@ class Restore:
             again += ["--as", self.name]
         given = {"--yes": call.options.yes, "--any-hardware": call.options.any_hardware, "--fetch": call.options.fetch}
         again += [option for option in given if given[option]]
+        again += ["--scratch", call.options.scratch] if call.options.scratch else []
         self.again = shlex.join(again)
+        if call.options.fetch and not isinstance(self.backup, Archive):
+            raise Failure(Exit.USAGE, f"--fetch: {self.backup} is a folder: copy it to a local disk, and restore that")
         self.progress, self.end = ("", 0), 0.0
         self.definition = NewDefinition(local.config, self.name, self.saved, self.is_clone)
         self.file = self.definition.file

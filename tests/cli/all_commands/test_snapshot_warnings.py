@@ -40,7 +40,7 @@ def test_kc_migrate_refuses_a_guest_with_a_snapshot(node: FakeNode) -> None:
     make_healthy(node)
     node.facts(HERE)
     done = node.call("kc-migrate", "--no-wait", "web1")
-    assert done.returncode == 107 and "first type: kc-snapshot --delete web1" in done.stderr
+    assert done.returncode == 107 and "or type: kc-snapshot --delete web1" in done.stderr
     assert not (node.run / "local/outgoing/web1").exists()
 
 

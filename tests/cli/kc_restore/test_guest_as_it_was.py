@@ -115,3 +115,10 @@ def test_guest_may_start_if_its_mounted_store_vanishes_with_it(
     done = node.call("kc-restore", "--yes", str(backup))
     assert done.returncode == 69 and disks[0].read_bytes()[:4] == b"old ", done.stderr
     assert (node.run / "local/unfinished/web1").read_text().startswith("no")
+
+
+def test_fetch_is_refused_for_a_folder_before_the_guest_is_stopped(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    done = node.call("kc-restore", "--yes", "--fetch", str(backup))
+    assert done.returncode == 2 and "copy it to a local disk" in done.stderr
+    assert disks[0].read_bytes()[:4] == b"old " and not (node.run / "local/unfinished/web1").exists()

@@ -58,10 +58,11 @@ def type_edit(config: Config, had: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "slot:\n- 160\ndisk: scsi\n", "disk : scsi  # fast\nslot:\n  # why\n  - 160\n"])
-def test_printed_line_edits_a_definition(config: Config, text: str) -> None:
+@pytest.mark.parametrize("end", ["", "\n...\n"])
+def test_printed_line_edits_a_definition(config: Config, text: str, end: str) -> None:
     file = Path(config.definitions, "vm/web1.yml")
     file.parent.mkdir(parents=True)
-    file.write_text(f"{text}disks:\n  - 1G")
+    file.write_text(f"{text}disks:\n  - 1G{end}")
     type_edit(config, {"disk": "ide", "slot": [192], "tpm": "yes"})
     assert yaml.safe_load(file.read_text()) == {"disks": ["1G"], "disk": "ide", "slot": [192], "tpm": "yes"}
 

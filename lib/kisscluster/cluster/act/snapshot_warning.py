@@ -16,4 +16,4 @@ def warn_of_peers_snapshots(call: Call, guests: Iterable[str]) -> None:
 
 def snapshot_refusal(action: str, guests: list[str]) -> Failure:
     delete = " && ".join(f"kc-snapshot --delete {name}" for name in guests)
-    return Failure(Exit.UNSAFE, f"{action} would end the snapshot of {', '.join(guests)}: first type: {delete}")
+    return Failure(Exit.UNSAFE, f"{action} would end the snapshot of {', '.join(guests)}: roll back first, or type: {delete}")

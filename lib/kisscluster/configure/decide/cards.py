@@ -35,7 +35,7 @@ def _has_moved(old: Vm, new: Vm, key: str) -> bool:
 
 def _advice(old: Vm, new: Vm) -> str:
     form = _in_their_places(old.bridge, list(new.cards.values()))
-    if form in (list(old.bridge), list(new.bridge)):
+    if form == list(new.bridge) or (form == list(old.bridge) and ABSENT not in form):
         return f"expected bridge, mac and slot in their old order. {ON_PURPOSE}"
     why = "a removed card is absent, and a new one comes last"
     return f"{why}: expected bridge: {yaml_value(form)}, with any mac and slot in their old places. {ON_PURPOSE}"

@@ -36,7 +36,7 @@ def errors(old: dict[str, Any], new: dict[str, Any]) -> str:
     (TWO, {"bridge": ["br20"]}, "expected bridge: [absent, br20]"),
     (TWO, {"bridge": ["br20", "br30"]}, "expected bridge: [absent, br20, br30]"),
     ({}, {"bridge": ["br20", "br0"]}, "expected bridge: [br0, br20]"),
-    ({"bridge": ["absent", "br20"]}, {"bridge": "br20"}, "in their old order"),
+    ({"bridge": ["absent", "br20"]}, {"bridge": "br20"}, "expected bridge: [absent, br20]"),
     (TWO, {"bridge": ["br20", "br0"]}, "in their old order"),
     (TWO | {"mac": [A, B]}, TWO | {"mac": [B, A]}, "key mac"),
     ({"bridge": ["br0", "br0"], "slot": [192, 224]}, {"slot": [224]}, "key slot"),

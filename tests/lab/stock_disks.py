@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
+import subprocess
 import time
+from collections.abc import Callable, Sequence
 
 from tests.lab import setup, stock_image, stock_mirror, virtual
 from tests.lab.pair import NODES, VMS
@@ -32,6 +34,17 @@ class PairWithMembers(StockPair):
             if name in self.plugged[node]:
                 words += ["-device", f"virtio-blk-pci,drive={name},serial={name},addr={slot}"]
         return words
+
+    def play(self, acts: Sequence[Callable[..., None]], *more: object) -> None:
+        """Call each act with this pair and `more`."""
+        for act in acts:
+            began = time.monotonic()
+            try:
+                act(self, *more)
+            except (AssertionError, subprocess.TimeoutExpired):
+                print(virtual.story(self))
+                raise
+            print(f"{act.__name__}: passed in {time.monotonic() - began:.0f} s", flush=True)
 
     def plug(self, node: str) -> None:
         for name in sorted(MEMBERS.keys() - self.plugged[node]):

@@ -23,7 +23,7 @@ OPEN_TO_TOOLS = ["observe", "decide", "peer_ssh", "arguments", "for_tools"]  # p
 ACTING_FOR_TOOLS = {
     "act.closed_ports", "act.cut_resync", "act.disk_role", "act.drbd", "act.flags", "act.markers", "act.reset",
     "act.starting", "act.stopping", "act.wakeups", "heartbeat.ethernet", "heartbeat.gap_log", "migration.leaving",
-    "heartbeat.contest", "migration.scheduling",
+    "heartbeat.contest", "migration.scheduling", "act.stale_raid",
 }
 # Each part of cluster/ may import those before it
 CORE = ["decide", "observe", "peer_ssh", "forwarding", "arguments", "for_tools", "heartbeat", "act", "migration",

@@ -17,7 +17,7 @@ MARKS = {"worlds": "hours and not rare", "rare": "rare"}
 # For PART=NAME. A file belongs to the first one whose pattern it matches.
 NAMED = {
     "scenarios": r"/test_scenarios\.py",
-    "maintenance": r"/virtual/test_(playbooks|stock_disks)",
+    "maintenance": r"/virtual/test_(playbooks|stock_disks|stock_stale_raid)",
     "installations": r"/virtual/test_(whole_way|stock_\w+)|/stock/",
     "volumes": r"/virtual/test_(\w*volumes|failed_disk|long_resync|good_copy|drbd_model)",
     "kernel": r"/virtual/",

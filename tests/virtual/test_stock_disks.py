@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-import subprocess
-import time
 
 import pytest
 
@@ -153,12 +151,4 @@ ACTS = (installation, guests, one_node_is_unlocked_ten_minutes_after_the_other, 
 @pytest.mark.hours
 def test_guests_return_mirrored_after_each_power_cut() -> None:
     with contextlib.closing(PairWithMembers(max(2, virtual.clock_factor()))) as pair:
-        desk = Desk(pair, pair.directory / "desk")
-        for act in ACTS:
-            began = time.monotonic()
-            try:
-                act(pair, desk)
-            except (AssertionError, subprocess.TimeoutExpired):
-                print(virtual.story(pair))
-                raise
-            print(f"{act.__name__}: passed in {time.monotonic() - began:.0f} s", flush=True)
+        pair.play(ACTS, Desk(pair, pair.directory / "desk"))

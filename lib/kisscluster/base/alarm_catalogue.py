@@ -389,6 +389,10 @@ ALARMS = {
 
     # A guest's disk
     "disk:missing": Row(CRITICAL, "its disk on {node} is missing", "lsblk --fs", APPEARS),
+    "disk:stale": Row(CRITICAL, "its disk on {node} has old data: its software RAID runs without any of the members "
+        "that were in sync last", "kc-adjust --discard-stale {vm}",
+        "boot that node with the right disk in place of the old one, and do not use mdadm --add for it; "
+        "or, if that disk is lost, resync this copy whole"),
     "disk:replace": Row(CRITICAL, "its disk on {node} has failed", "",
         "replace it: see /usr/share/doc/kisscluster/replace.md"),
     "disk:repair": Row(CRITICAL, "its disk on {node} has failed", "",

@@ -75,7 +75,7 @@ class Run:
     TURN = RunFile("turn").by("kc_failover")  # a guest waits for its turn to start
     CLAIM = RunFolder("claim").by("markers")  # asks the peer to yield the disk: see docs/data-safety.md
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
-    MISSING_DISK = RunFolder("local/missing").by("missing_disk")  # a disk has not appeared since the boot
+    MISSING_DISK = RunFolder("local/missing").by("missing_disk")  # a disk has not appeared since the boot, or is stale
     UNMET = RunFolder("local/unmet").by("kc_adjust")  # a marker: see docs/data-safety.md
     UNSTARTED = RunFolder("unstarted").by("periodic")  # the start is queued, and has had no effect yet
 
@@ -255,6 +255,7 @@ class Var:
     TAKEOVER = VarFolder("takeover").by("markers", durable=True)
     ARRIVING = VarFolder("arriving").by("arrival kc_promote", durable=True)  # primary only to receive a migration
     SPLIT_BRAIN = VarFolder("split-brain").by("DRBD kc_failover", durable=True)
+    RAID = VarFolder("raid").by("stale_raid", durable=True)  # the members of software RAIDs that have its newest data
     SAME = VarFolder("same").by("periodic")  # touched each minute while the copies are in sync: the age of a stale copy
 
     # The pair

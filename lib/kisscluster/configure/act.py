@@ -18,7 +18,7 @@ from kisscluster.base.state import State, printable, system_path
 from kisscluster.base.state_names import Flags, Lock, Run, Var, planned_file
 from kisscluster.base.state_types import FlagName
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.act import cut_resync, markers
+from kisscluster.cluster.act import cut_resync, markers, stale_raid
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.flags import clear_failure, set_flag
@@ -220,7 +220,7 @@ class Actor:
         """`drbdadm adjust` attaches and connects. The facts may have changed since the plan."""
         node = state_files.node_facts(self.local)
         vm = state_files.vm_facts(self.local, name, "", node=node)
-        if why := attach_refusal(node, vm):
+        if why := attach_refusal(node, vm) or stale_raid.refusal(self.call, name):
             raise Failure(Exit.UNSAFE, self.local.config.names.put(why))
         is_new = not (vm.me.drbd or vm.peer.drbd or vm.me.takeover)
         if must_not_connect(node, vm) and not is_new:

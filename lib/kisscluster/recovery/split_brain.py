@@ -6,7 +6,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock, Var
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import cut_resync, drbd, markers
+from kisscluster.cluster.act import cut_resync, drbd, markers, stale_raid
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.safety_rules import must_not_connect
 from kisscluster.cluster.observe import kernel
@@ -32,6 +32,8 @@ def _discard(call: Call, local: LocalNode, name: str) -> bool:
     disk = kernel.read().get(name)
     if disk is None:
         raise Failure(Exit.AGAIN, f"{name}: its DRBD disk is not up here: see kc-status")
+    if why := stale_raid.refusal(call, name):
+        raise Failure(Exit.UNSAFE, f"{name}: {why}")
     if disk.primary and not call.dry:
         return False
     _check(drbd.disconnect_from_primary(call.runner, name), f"{name}: drbdadm disconnect")

@@ -6,8 +6,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.decide.facts import OVERDUE
+from kisscluster.cluster.act import drbd, stale_raid
+from kisscluster.cluster.decide.facts import OVERDUE, STALE
 from kisscluster.cluster.observe import kernel, software_raid
 
 PATIENCE = 120.0  # seconds for which a guest waits for the disk at home; mdadm alone waits 30 for a lost member
@@ -29,13 +29,17 @@ def awaits_disk(call: Call, name: str) -> bool:
     """For a resource that is down. One that still has its devices has failed in use, and connects without a disk."""
     disks = [] if kernel.is_created(name) else drbd.backing_disks(call.runner, name)
     missing = [disk for disk in disks if not kernel.exists(disk)]
+    stale = "" if missing else stale_raid.refusal(call, name)
     before = call.run.read(Run.MISSING_DISK / name)
-    if missing:
-        report = call.error if before is None else call.refuse  # the journal gets it once, not at every tick
+    is_news = before is None or bool(stale) != (before == STALE)
+    report = call.error if is_news else call.refuse  # the journal gets it once, not at every tick
+    if stale:
+        report(f"{name}: {stale}")
+    elif missing:
         report(f"{name}: its disk {missing[0]} is missing: it is attached once it appears")
         _start_raid_timers(call)
     elif before is not None:
         call.log(f"{name}: its disk has appeared")
     with suppress(OSError):  # a full /run must not hide which disk is missing
-        call.write_or_remove(call.run, Run.MISSING_DISK / name, _value(before) if missing else "")
-    return bool(missing)
+        call.write_or_remove(call.run, Run.MISSING_DISK / name, STALE if stale else _value(before) if missing else "")
+    return bool(missing or stale)

@@ -9,7 +9,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.act import cut_resync, drbd, markers
+from kisscluster.cluster.act import cut_resync, drbd, markers, stale_raid
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.missing_disk import awaits_disk
 from kisscluster.cluster.act.reset import reset
@@ -31,6 +31,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     vm_argument(parser)
     text = "declare the guest's new disks usable while the peer is not installed"
     parser.add_argument("--first-copy", action="store_true", help=text)
+    text = "resync all of a copy whose software RAID has started from an old member"
+    parser.add_argument("--discard-stale", action="store_true", help=text)
 
 
 def kernel_refuses(call: Call, name: str) -> bool:
@@ -119,6 +121,9 @@ def work(call: Call) -> int:
         # ask the kernel: the heartbeat's state may be from before DRBD found a split brain
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
+        if call.options.discard_stale:
+            stale_raid.discard(call, local, node, facts)
+            node, facts = facts_of(local, vm)
         if mine is None and awaits_disk(call, vm.name):
             call.answer(vm=vm.name, adjusted=False)
             return Exit.UNAVAILABLE if is_typed(call) else Exit.AGAIN  # systemd would log a failure at every tick
@@ -140,7 +145,7 @@ def work(call: Call) -> int:
             close_ports(call.runner, local.config)
         if mine is not None and (must_disconnect(facts) or not may_connect):
             drbd.disconnect(call.runner, vm.name)
-        if why := attach_refusal(node, facts):
+        if why := attach_refusal(node, facts) or stale_raid.refusal(call, vm.name):
             call.refuse(f"{vm.name}: {why}")
             connect_only(call, vm.name, may_connect)
         status = Exit.UNSAFE if why else adjust(call, vm.name, may_connect, facts.primary)

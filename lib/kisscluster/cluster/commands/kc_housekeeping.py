@@ -6,6 +6,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act.reconnected import finish_reconnects
+from kisscluster.cluster.act.stale_raid import record_members
 from kisscluster.cluster.act.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.for_tools import drill_hooks, hooks
@@ -23,6 +24,7 @@ def run_jobs(call: Call) -> int:
     local, status = load_node(call), Exit.OK
     jobs = [periodic.publish_problems, drill_hooks.start_unit]
     if not call.dry:
+        jobs += [record_members]
         jobs += [finish_reconnects, hooks.thaw_abandoned_guests, running_guests.check_guests, periodic.watch_starts]
         jobs += [periodic.maintain_node, periodic.stand_in_for_quorum, periodic.keep_ports_closed]
         jobs += [running_guests.keep_writeback_short]

@@ -26,6 +26,7 @@ TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
 TAKEOVER = "takeover"  # the value of the fact ahead/VM in a heartbeat, if that marker exists too
 OVERDUE = "overdue"  # the value of local/missing/VM, once the guest no longer waits for that disk
+STALE = "stale"  # its value while the disk is on a software RAID that has gone back; the guest does not wait either
 CONFIGURE = "kc-configure"  # the command in the flag `unfinished`, while the nodes may have different disks
 BOOT_TIME = 900  # seconds that a server gets for its boot; the role `upgrade` has the same default
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name

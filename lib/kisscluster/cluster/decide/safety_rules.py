@@ -2,7 +2,7 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
-from kisscluster.cluster.decide.facts import GONE, OVERDUE, Copy, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, OVERDUE, STALE, Copy, NodeFacts, VmFacts
 from kisscluster.cluster.decide.identifiers import Standing
 from kisscluster.cluster.decide.quorum import Share, decide
 
@@ -334,7 +334,7 @@ def is_first_choice(node: NodeFacts, vm: VmFacts) -> bool:
 
 def _rank(copy: Copy) -> tuple[bool, bool, str]:
     """Of two copies that are not connected."""
-    return copy.ahead, copy.missing != OVERDUE, max(copy.unmet if copy.has_disk else "", Standing.MIRROR)
+    return copy.ahead, copy.missing not in (OVERDUE, STALE), max(copy.unmet if copy.has_disk else "", Standing.MIRROR)
 
 
 def running_where(node: NodeFacts, vm: VmFacts) -> str:

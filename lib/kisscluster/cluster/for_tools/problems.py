@@ -3,7 +3,7 @@
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
-from kisscluster.cluster.decide.facts import CONFIGURE, GONE, PARTED, START, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import CONFIGURE, GONE, PARTED, STALE, START, Copy, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import UNCHOSEN, describe_gap, may_promote
@@ -207,6 +207,7 @@ def unmet_problem(node: NodeFacts, vm: VmFacts) -> Problem | None:
     if not may_lack_writes(node, vm):
         return None
     ways = (
+        (vm.peer.missing == STALE, "return the right disk of its RAID"),
         (vm.peer.missing, "unlock or connect that disk"),
         (vm.peer.has_disk, "repair the storage link"),
         (vm.peer.disk, "repair that disk without replacing it"),
@@ -252,13 +253,17 @@ def _peer_still_resyncs(node: NodeFacts, vm: VmFacts) -> bool:
     return node.alive and is_source and vm.drbd_age >= REPORT_DELAY
 
 
+def _why_down(copy: Copy) -> str:
+    return {"": "resource:down", STALE: "disk:stale"}.get(copy.missing, "disk:missing")
+
+
 def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     drbd = vm.me.drbd
     if node.stale:  # the kernel's state is still current
         return [problem("frozen:waiting", vm.name)] if vm.frozen else []
-    missing = [problem("disk:missing", vm.name, PEER, node=PEER)] if node.alive and vm.peer.missing else []
+    missing = [problem(_why_down(vm.peer), vm.name, PEER, node=PEER)] if node.alive and vm.peer.missing else []
     if drbd is None:
-        return [problem("disk:missing" if vm.me.missing else "resource:down", vm.name, node=ME), *missing]
+        return [problem(_why_down(vm.me), vm.name, node=ME), *missing]
     if vm.split_brain and not missing:
         return [problem("split:both", vm.name)]
     if drbd.even:

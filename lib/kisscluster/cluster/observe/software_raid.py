@@ -1,6 +1,8 @@
-"""Find software RAID arrays (md) that lack a disk, or have not started."""
+"""Find software RAID arrays (md) that lack a disk, or have not started, and the members that are in sync."""
 
+import os
 import re
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
@@ -9,6 +11,7 @@ from kisscluster.cluster.observe.kernel import text_of
 
 # A container only holds the disks of a mainboard's RAID, and is always inactive
 CONTAINER = r"external:(imsm|ddf)"
+ID_LENGTH = 8  # of a UUID's characters
 
 
 class Faults(NamedTuple):
@@ -46,6 +49,40 @@ def _arrays() -> dict[str, str]:
     """The folder of each array in sysfs, by its name."""
     block = State(system_path("/sys/block"))
     return {name: block.path(f"{name}/md") for name in block.names(".") if name.startswith("md")}
+
+
+def exists() -> bool:
+    return bool(_arrays())
+
+
+def members_below(devices: Iterable[str]) -> frozenset[str]:
+    """ARRAY/DISK for each member that is in sync, of all arrays below these names in /dev. No disk is read."""
+    names = (os.path.basename(os.path.realpath(device)) for device in devices)
+    return frozenset(member for name in names for member in _members_below(name))
+
+
+def _members_below(device: str) -> Iterator[str]:
+    folder = os.path.realpath(system_path(f"/sys/class/block/{device}"))
+    if os.path.exists(f"{folder}/partition"):
+        folder = os.path.dirname(folder)
+    for lower in State(folder).names("slaves"):
+        yield from _members_below(lower)
+    array = text_of(f"{folder}/md/uuid", ID_LENGTH)
+    if array.strip("0"):  # Linux does not know the UUID of a mainboard's RAID
+        members = (f"{folder}/md/{name}" for name in State(folder).names("md") if name.startswith("dev-"))
+        yield from (f"{array}/{_identity(member)}" for member in members if _is_in_sync(member))
+
+
+def _is_in_sync(member: str) -> bool:
+    flags = text_of(f"{member}/state").strip().split(",")
+    return "in_sync" in flags and "faulty" not in flags
+
+
+def _identity(member: str) -> str:
+    """The disk's UUID, because its successor gets the same slot. Meta-data of version 0.90 have none."""
+    known = text_of(system_path(f"/run/udev/data/b{text_of(f'{member}/block/dev').strip()}"))
+    uuid = re.search(r"^E:ID_FS_UUID_SUB=(\S+)", known, re.M)
+    return uuid[1][:ID_LENGTH] if uuid else text_of(f"{member}/slot").strip()
 
 
 def unstarted() -> list[str]:

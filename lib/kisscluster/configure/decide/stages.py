@@ -21,7 +21,7 @@ from kisscluster.hypervisor.hardware import volume_name
 Stage = Callable[[Guest, Node], Iterable[Step]]
 # Prefixes of state files. The first ones record which copy is newer.
 COPY_MARKS = (Var.AHEAD.prefix, Var.SPLIT_BRAIN.prefix)
-REMOVED_WITH_DISKS = (*COPY_MARKS, Var.IMPORT, *DISK_RECORDS)
+REMOVED_WITH_DISKS = (*COPY_MARKS, Var.RAID.prefix, Var.IMPORT, *DISK_RECORDS)
 # Without them a comparison would count as the first one, and a domain controller would think that it was restored.
 MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, Var.WORDS.folder(Flags.GENERATION).prefix)
 

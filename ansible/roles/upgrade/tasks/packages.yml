@@ -1,9 +1,10 @@
 ---
 # The apt module cannot name a version in a dist-upgrade. These are its options.
+# Unlike apt, apt-get removes old kernels only on request. It keeps the running one, whose DRBD is known to work.
 - name: Upgrade the packages # noqa: command-instead-of-module
   ansible.builtin.command: >-
     apt-get --yes -o DPkg::Lock::Timeout=60 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold
-    dist-upgrade {{ upgrade_pinned }}
+    -o APT::Get::AutomaticRemove::Kernels=true dist-upgrade {{ upgrade_pinned }}
   environment:
     DEBIAN_FRONTEND: noninteractive
     DEBIAN_PRIORITY: critical

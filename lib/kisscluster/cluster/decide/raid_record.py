@@ -1,4 +1,4 @@
-"""Which members of a software RAID have a copy's newest data (docs/data-safety.md, "A RAID that has gone back")."""
+"""Which members of a software RAID have a copy's newest data (docs/data-safety.md, "A late disk")."""
 
 from typing import NamedTuple
 

@@ -12,6 +12,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.rehearsal.kc_rehearse import note
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import rehearsal_calls
+from tests.lab import kernel_modules
 
 
 def test_guest_created_while_kc_rehearse_runs_is_not_reported_as_unable_to_start(node: FakeNode) -> None:
@@ -43,11 +44,8 @@ def test_kc_rehearse_reports_a_fence_command_that_needs_a_missing_file(node: Fak
 def test_kc_rehearse_reports_a_new_kernel_with_the_wrong_drbd_version_before_it_boots(node: FakeNode) -> None:
     """Both nodes may get it by unattended upgrades, and no guest would start on either."""
     kernel, root = "98.12.107+deb13-amd64", node.base / "root"
-    for file in (f"boot/vmlinuz-{kernel}", f"lib/modules/{kernel}/modules.dep"):
-        put(root / file, "")
-    modinfo = node.base / "bin/modinfo"
-    modinfo.write_text(f"#!/bin/sh\ntest \"$*\" = '-k {kernel} -F version drbd' && echo 9.3.3\n")
-    modinfo.chmod(0o755)
+    kernel_modules.install(root, kernel, "9.3.3")
+    kernel_modules.add_modinfo(node.base / "bin", root)
     node.call("kc-rehearse")
     node.tick()
     output = node.call("kc-status").stdout
@@ -57,6 +55,15 @@ def test_kc_rehearse_reports_a_new_kernel_with_the_wrong_drbd_version_before_it_
     (root / f"boot/vmlinuz-{kernel}").unlink()
     node.call("kc-rehearse")
     assert "[kernel]" not in node.call("kc-status").stdout
+
+
+def test_drbd_9_that_calls_itself_8_4_is_reported_and_gets_no_disk_and_no_guest(node: FakeNode) -> None:
+    proc = node.base / "proc"
+    put(proc, proc.read_text().replace("86-101)", "86-124) (compat 8.4) core: 9.3.5"))
+    assert f"cannot start any guest: the kernel {os.uname().release} has DRBD 9.3.5" in node.call("kc-status").stdout
+    node.called()
+    assert node.call("kc-adjust", "web1").returncode == 69 and node.call("kc-promote", "web1").returncode
+    assert not [line for line in node.called() if line.startswith(("drbdadm adjust", "drbdadm primary"))]
 
 
 def test_drbd_9_in_the_kernel_is_reported_instead_of_errors_in_resource_files(node: FakeNode) -> None:

@@ -14,6 +14,7 @@ from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
+from kisscluster.cluster.decide.drbd_version import unfit_drbd
 from kisscluster.cluster.decide.facts import CONFIGURE
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
@@ -62,7 +63,7 @@ def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tu
     dump = call.runner.query("drbdadm", "dump-xml")
     if dump.status and not any(name.endswith(".res") for name in os.listdir(system_path("/etc/drbd.d"))):
         return
-    if dump.status and not kernel.drbd_version().startswith("8.4."):  # drbdadm then rejects valid files
+    if dump.status and unfit_drbd(kernel.drbd_version()):  # drbdadm then rejects valid files
         raise Failure(Exit.UNAVAILABLE, "DRBD 8.4 is not loaded: run kc-status there for the cause and the fix")
     for found in ElementTree.fromstring(dump.checked("drbdadm dump-xml")).iter("resource"):
         name, file = found.get("name", ""), os.path.normpath(found.get("conf-file-line", "").rpartition(":")[0])

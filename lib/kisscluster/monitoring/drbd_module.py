@@ -6,14 +6,14 @@ import re
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
+from kisscluster.cluster.decide.drbd_version import unfit_drbd, version_in
 from kisscluster.cluster.observe import kernel
 
-NEEDED = "8.4."
 MODULES = "lib/modules/{}/modules.dep"
 
 
-def _drbd(version: str) -> str:
-    return f"DRBD {version}" if version else "no DRBD"
+def _modules(release: str) -> str:
+    return kernel.text_of(system_path(f"/{MODULES.format(release)}"))
 
 
 def installed() -> list[str]:
@@ -27,11 +27,11 @@ def installed() -> list[str]:
 def unfit() -> Finding:
     """Why DRBD cannot serve guests. Check this first: drbdadm then rejects correct files (docs/drbd.md, "Tools")."""
     version, release = kernel.drbd_version(), os.uname().release
-    if version.startswith(NEEDED):
+    if not (found := unfit_drbd(version)):
         return Finding()
-    if not version and "/drbd.ko" in kernel.text_of(system_path(f"/{MODULES.format(release)}")):
+    if not version and "/drbd.ko" in _modules(release):
         return finding("qemu:module")
-    return finding("qemu:kernel" if set(installed()) - {release} else "qemu:only_kernel", release, found=_drbd(version))
+    return finding("qemu:kernel" if set(installed()) - {release} else "qemu:only_kernel", release, found=found)
 
 
 def unfit_next(runner: Runner) -> Finding:
@@ -39,9 +39,9 @@ def unfit_next(runner: Runner) -> Finding:
     release = (installed() or [""])[-1]
     if release in ("", os.uname().release):
         return Finding()
-    modinfo = runner.query("modinfo", "-k", release, "-F", "version", "drbd")
-    version = modinfo.stdout.strip()
+    modinfo = runner.query("modinfo", "-k", release, "drbd")
+    version = version_in(modinfo.stdout + _modules(release))
     is_unknown = not version and "not found" not in modinfo.stderr
-    if version.startswith(NEEDED) or is_unknown:
+    if is_unknown or not (found := unfit_drbd(version)):
         return Finding()
-    return finding("kernel:next", release, found=_drbd(version))
+    return finding("kernel:next", release, found=found)

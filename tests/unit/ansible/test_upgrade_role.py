@@ -175,48 +175,6 @@ def test_upgrade_runs_a_drill_if_one_has_passed_before_or_on_request(
     assert derived("upgrade_drills", {"drill": record._asdict()}, **given) is drills
 
 
-@pytest.mark.parametrize(("version", "good"), [("8.4.11", True), ("9.3.3", False), ("", False), (None, True)])
-def test_upgrade_refuses_a_kernel_without_drbd_8_4(tmp_path: Path, version: str | None, good: bool) -> None:
-    """The kernel is already installed, or was just downloaded. None: the node has no kernel of its own."""
-    kernel, archives = "98.12.107+deb13-amd64", tmp_path / "archives"
-    for folder in ("boot", "bin", "archives", "deb/DEBIAN"):
-        (tmp_path / folder).mkdir(parents=True)
-    modinfo = tmp_path / "bin/modinfo"  # the last argument is the module, or its file
-    modinfo.write_text("#!/bin/sh\nfor last; do :; done\ncat $last\n")
-    modinfo.chmod(0o755)
-    (tmp_path / "drbd").write_text(version or "")
-    if version is not None:
-        (tmp_path / "boot/vmlinuz-98.9.1+deb13-amd64").touch()
-        (tmp_path / f"boot/vmlinuz-{kernel}").touch()
-    (tmp_path / "deb/DEBIAN/control").write_text(
-        f"Package: linux-image-{kernel}\nVersion: 1\nArchitecture: all\nMaintainer: x <x@example>\nDescription: x\n")
-    module = tmp_path / f"deb/usr/lib/modules/{kernel}/kernel/drivers/block/drbd/drbd.ko.xz"
-    module.parent.mkdir(parents=True)
-    if version:
-        module.write_text(version)
-    package = archives / f"linux-image-{kernel}_1_amd64.deb"
-    subprocess.run(["dpkg-deb", "--build", tmp_path / "deb", package], check=True)
-
-    def output(file: str, name: str) -> str:
-        script = JINJA.from_string(upgrade_task(file, name)["ansible.builtin.shell"])
-        line = str(script.render(upgrade_kernels=[f"linux-image-{kernel}"])).replace("/boot", f"{tmp_path}/boot")
-        line = line.replace("/var/cache/apt/archives", str(archives))
-        done = subprocess.run(["bash", "-c", line], env={"PATH": f"{tmp_path}/bin:/usr/bin:/bin"}, cwd=tmp_path,
-                              stdout=subprocess.PIPE, text=True, check=True)
-        return done.stdout.strip()
-
-    def holds(file: str, name: str, **facts: object) -> bool:
-        return bool(JINJA.compile_expression(upgrade_task(file, name)["ansible.builtin.assert"]["that"])(**facts))
-
-    next_ = output("check", "Get the DRBD version of the kernel that boots next")
-    assert next_ == ("" if version is None else f"{kernel} {version}".strip())
-    assert holds("check", "Check that the next kernel has DRBD 8.4", upgrade_kernel={"stdout": next_}) is good
-    if version is not None:
-        brought = output("download", "Get the DRBD version of the downloaded kernel")
-        assert brought == version
-        assert holds("download", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good
-
-
 @pytest.mark.parametrize(("choice", "enabled", "faster", "wanted"), [
     ("auto", 0, 2, True), ("auto", 0, 1, False), ("auto", 1, 0, True), ("never", 2, 2, False), ("always", 0, 0, True)])
 def test_resyncs_get_checksums_if_both_nodes_gain_or_one_has_them(

@@ -7,6 +7,8 @@ import pytest
 
 from kisscluster.base.run import Runner
 from kisscluster.monitoring import drbd_module
+from tests.lab import kernel_modules
+from tests.lab.kernel_modules import KERNELS, install
 
 RUNS = os.uname().release
 NEW = "98.12.107+deb13-amd64"
@@ -14,16 +16,10 @@ NEW = "98.12.107+deb13-amd64"
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A root folder with a modinfo(8) that prints the content of the module's file."""
+    """A root folder with an imitated modinfo(8)."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "boot").mkdir()
-    program = tmp_path / "bin/modinfo"
-    program.write_text(f"""#!/bin/sh
-cat "{tmp_path}/lib/modules/$2/drbd.ko" 2> /dev/null && exit
-echo "modinfo: ERROR: Module drbd not found." >&2
-exit 1
-""")
-    program.chmod(0o755)
+    kernel_modules.add_modinfo(tmp_path / "bin", tmp_path)
     for name, value in {"PATH": f"{tmp_path}/bin:/usr/bin:/bin", "KC_ROOT": str(tmp_path),
                         "KC_PROC_DRBD": str(tmp_path / "proc")}.items():
         monkeypatch.setenv(name, value)
@@ -32,28 +28,19 @@ exit 1
     return tmp_path
 
 
-def install(machine: Path, release: str, version: str | None) -> None:
-    modules = machine / "lib/modules" / release
-    modules.mkdir(parents=True)
-    (machine / f"boot/vmlinuz-{release}").touch()
-    (modules / "modules.dep").write_text("" if version is None else "kernel/drivers/block/drbd/drbd.ko.xz:")
-    if version is not None:
-        (modules / "drbd.ko").write_text(f"{version}\n")
-
-
 def load(machine: Path, version: str) -> None:
     (machine / "proc").write_text(f"version: {version} (api:1/proto:86-101)\nsrcversion: 637677C4EAFCF5D1D5446B0\n")
 
 
-@pytest.mark.parametrize(("version", "text"), [
-    ("8.4.11", ""), ("9.3.3", "has DRBD 9.3.3, and"), (None, "has no DRBD, and")])
+@pytest.mark.parametrize(("version", "lack"), KERNELS.items())
 def test_kernel_that_boots_next_is_reported_with_a_remedy_if_it_lacks_drbd_8_4(
-        machine: Path, version: str | None, text: str) -> None:
+        machine: Path, version: str, lack: str) -> None:
     install(machine, "98.9.1+deb13-amd64", "8.4.11")
     install(machine, NEW, version)
     found = drbd_module.unfit_next(Runner(False, False, 30))
-    assert text in found.text and bool(found) == bool(text) and not drbd_module.unfit()
+    assert bool(found) == bool(lack) and not drbd_module.unfit()
     if found:
+        assert f"has {lack}, and" in found.text
         command = f"apt remove linux-image-{NEW} && apt-mark hold linux-image-amd64"
         assert found.what == NEW and found.command("", "node2") == command
 

@@ -78,7 +78,10 @@
     set -o pipefail
     command -v modinfo > /dev/null || exit 0
     kernel=$(ls /boot | sed -n 's/^vmlinuz-//p' | sort -V | tail -n 1)
-    test -z "$kernel" || echo "$kernel $(modinfo -k "$kernel" -F version drbd)"
+    test -n "$kernel" || exit 0
+    echo "$kernel"
+    modinfo -k "$kernel" drbd
+    grep drbd "/lib/modules/$kernel/modules.dep" || true
   args:
     executable: /bin/bash
   register: upgrade_kernel
@@ -87,10 +90,9 @@
 
 - name: Check that the next kernel has DRBD 8.4
   ansible.builtin.assert:
-    that: upgrade_kernel.stdout is match('$|[^ ]+ 8[.]4[.]')
+    that: not (upgrade_kernel.stdout and upgrade_kernel.stdout | kisscluster.pair.unfit_drbd)
     fail_msg: >-
-      {{ inventory_hostname }} would boot the kernel {{ upgrade_kernel.stdout.split(' ') | first }}, which has
-      {{ ('DRBD ' ~ upgrade_kernel.stdout.split(' ') | last) if upgrade_kernel.stdout.split(' ') | last else 'no DRBD' }}: guests
-      need 8.4, and none would start. Run on that node: apt remove linux-image-{{ upgrade_kernel.stdout.split(' ') | first }}
-      && apt-mark hold linux-image-amd64
+      {{ inventory_hostname }} would boot the kernel {{ upgrade_kernel.stdout_lines[:1] | join }}, which has
+      {{ upgrade_kernel.stdout | kisscluster.pair.unfit_drbd }}: guests need 8.4, and none would start. Run on that node:
+      apt remove linux-image-{{ upgrade_kernel.stdout_lines[:1] | join }} && apt-mark hold linux-image-amd64
     quiet: true

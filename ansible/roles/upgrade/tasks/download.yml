@@ -30,9 +30,9 @@
     trap 'rm -r "$folder"' EXIT
     for package in {{ upgrade_kernels | join(' ') }}; do
       file=$(ls -t "/var/cache/apt/archives/${package}_"*.deb | head -n 1) || exit 3
-      dpkg-deb --fsys-tarfile "$file" | tar -x -C "$folder" --wildcards '*/drbd.ko*' || true
+      dpkg-deb --fsys-tarfile "$file" | tar -x -C "$folder" --wildcards '*/drbd*.ko*' || true
     done
-    find "$folder" -name 'drbd.ko*' -exec modinfo -F version {} +
+    find "$folder" -name 'drbd*.ko*' -exec modinfo {} +
   args:
     executable: /bin/bash
   register: upgrade_brought
@@ -45,9 +45,9 @@
 
 - name: Check that the new kernel has DRBD 8.4
   ansible.builtin.assert:
-    that: upgrade_brought.stdout is match('8[.]4[.]')
+    that: not upgrade_brought.stdout | kisscluster.pair.unfit_drbd
     fail_msg: >-
-      {{ upgrade_kernels | join(', ') }} has {{ ('DRBD ' ~ upgrade_brought.stdout) if upgrade_brought.stdout else 'no DRBD' }}:
+      {{ upgrade_kernels | join(', ') }} has {{ upgrade_brought.stdout | kisscluster.pair.unfit_drbd }}:
       guests need 8.4, and none would start. Nothing was moved or upgraded. To upgrade everything except the kernel, run on both
       nodes: apt-mark hold linux-image-amd64
     quiet: true

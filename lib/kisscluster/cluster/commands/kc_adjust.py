@@ -112,6 +112,9 @@ def connect_only(call: Call, name: str, may_connect: bool) -> None:
 
 def work(call: Call) -> int:
     local = load_node(call)
+    if found := kernel.foreign_drbd():
+        call.refuse(f"this kernel has {found}, and no disk is attached to it: see kc-status")
+        return Exit.UNAVAILABLE
     if call.options.first_copy:
         from kisscluster.cluster.act.first_copy import declare  # a failover does not need it
 

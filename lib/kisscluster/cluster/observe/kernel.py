@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.drbd_version import unfit_drbd, version_in
 
 if TYPE_CHECKING:
     from kisscluster.base.cpu_model import Processor
@@ -39,12 +40,19 @@ def text_of(file: str, limit: int = -1) -> str:
 
 def drbd_version() -> str:
     """Empty if the module is not loaded."""
-    return text_of(proc_drbd(), 64).removeprefix("version: ").partition(" ")[0]
+    return version_in(text_of(proc_drbd(), 256))
+
+
+def foreign_drbd() -> str:
+    """Such as "DRBD 9.3.5". Empty if DRBD 8.4 is loaded, or none."""
+    return unfit_drbd(version) if (version := drbd_version()) else ""
 
 
 def parse(text: str) -> dict[int, Drbd]:
     """The devices by minor, without unconfigured ones and those in a state that DRBD 8.4 does not have."""
     out: dict[int, Drbd] = {}
+    if (version := version_in(text.partition("\n")[0])) and unfit_drbd(version):
+        return out  # DRBD 9 may imitate these lines, but no guest must start on it
     for line in text.splitlines():
         # `10: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----`, without the C while it is StandAlone
         minor, *fields = line.split() or [""]

@@ -44,7 +44,7 @@ GOOD = {
     **{name: ("0", FATAL_WARNING.format(name), SET_TO_ZERO.format(name)) for name in WARNING_LIMITS},
     "clock": ("yes", "the clock is not synchronised", "timedatectl set-ntp true"),
     "notify": ("yes", "notifications cannot be sent: there is no mail server, or no hook", "apt install postfix"),
-    "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
+    "drbd": ("yes", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
 }
 # Numbers are maxima for a deadtime of 3 s: DRBD must not notice a dead peer later. A handler may do more
 WANTED = {option: value for option, value in options(OPTIONS).items() if option != ZEROES}

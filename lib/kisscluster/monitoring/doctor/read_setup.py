@@ -6,6 +6,7 @@ from contextlib import suppress
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.run import Completed, Runner
 from kisscluster.base.state import State, system_path
+from kisscluster.cluster.decide.drbd_version import unfit_drbd
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools.file_digests import CONFIG
 from kisscluster.cluster.observe import kernel
@@ -13,7 +14,6 @@ from kisscluster.cluster.observe.node_faults import secret
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 from kisscluster.monitoring.doctor.bridges import Link, managed_twice
 from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, WARNING_LIMITS, Setup
-from kisscluster.monitoring.drbd_module import NEEDED
 from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status.differing_files import differences
 
@@ -37,7 +37,7 @@ def read_setup(local: LocalNode, vms: list[Vm], node: NodeFacts, runner: Runner)
     if heard and node.links.storage and storage:
         mtu_lost = _mtu_lost(runner, storage["mtu"], config.peer.storage)
 
-    dump = runner.query("drbdadm", "dump") if version.startswith(NEEDED) else Completed(127, "", "")
+    dump = Completed(127, "", "") if unfit_drbd(version) else runner.query("drbdadm", "dump")
     still = [vm.name for vm in vms if vm.name in disks and not vm_facts(local, vm.name, vm.node, disks, node).moving]
     return Setup(
         words=words,
@@ -64,7 +64,7 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
         **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
         "panic": root.read("proc/sys/kernel/panic"),
         **{name: value for name in WARNING_LIMITS if (value := root.read(f"proc/sys/kernel/{name}"))},
-        "drbd": drbd_version,
+        "drbd": "no" if unfit_drbd(drbd_version) else "yes",
         "notify": {True: "yes", False: "no", None: None}[can_notify(config)],
     }
 

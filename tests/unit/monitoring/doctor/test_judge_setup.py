@@ -81,7 +81,7 @@ resource web1 {
 
 """
 GOOD_VALUES = {"target": "enabled", "drbd_service": "masked", "panic": "10", "watchdog": "30s", "clock": "yes",
-         "drbd": "8.4.11"}
+         "drbd": "yes"}
 
 
 def facts(**changes: Any) -> Setup:

@@ -134,6 +134,16 @@ def test_failed_disk_that_returns_stale_only_connects(degraded):
     assert changes(degraded) == ["connect"] and done.returncode == 107 and STALE in done.stderr
 
 
+def test_end_of_a_split_brain_does_not_attach_a_stale_disk(degraded):
+    degraded.volume_states("web1", *["StandAlone Secondary/Unknown Diskless/DUnknown r"] * 2)
+    put(degraded.lib / "split-brain/web1", "")
+    degraded.facts({"peer/drbd/web1": ALONE})
+    run_array(degraded, sdb="in_sync")
+    degraded.called()
+    done = degraded.call("kc-resolve", "--keep", "node2", "--yes", "--here", "web1")
+    assert not changes(degraded) and done.returncode == 107 and STALE in done.stderr
+
+
 def test_stale_copy_keeps_its_marker_ahead(degraded):
     """Its meta-data are from before the marker."""
     boot(degraded, "sdb")

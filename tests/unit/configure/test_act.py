@@ -306,3 +306,22 @@ def test_disk_is_not_connected_to_a_peer_that_may_have_an_old_instance(pair: Pai
     pair.node1.detach("old")
     (error,) = pair.run().errors
     assert "must stay disconnected" in error and "old" not in pair.node1.up
+
+
+def test_copy_on_a_raid_with_only_its_dropped_member_is_not_attached(pair: Pair) -> None:
+    pair.define("old")
+    pair.apply()
+    pair.node1.detach("old")
+    pair.node1.mark("raid/old", "0a1b2c3d/0")
+    for name, text in (("uuid", "0a1b2c3d"), ("dev-sdb/state", "in_sync"), ("dev-sdb/slot", "1")):
+        put(pair.node1.file(f"/sys/class/block/md0/md/{name}"), text)
+    pair.broken["drbdadm sh-ll-dev"] = Completed(0, "/dev/md0\n", "")
+    (error,) = pair.run().errors
+    assert "its disk on node1 has old data" in error and "old" not in pair.node1.up
+
+
+def test_members_of_a_raid_are_forgotten_with_the_guests_disks(pair: Pair) -> None:
+    remove(pair)
+    pair.node1.mark("raid/old", "0a1b2c3d/0")
+    pair.apply()
+    assert not (pair.node1.state / "raid/old").exists()

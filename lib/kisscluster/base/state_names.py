@@ -255,7 +255,7 @@ class Var:
     TAKEOVER = VarFolder("takeover").by("markers", durable=True)
     ARRIVING = VarFolder("arriving").by("arrival kc_promote", durable=True)  # primary only to receive a migration
     SPLIT_BRAIN = VarFolder("split-brain").by("DRBD kc_failover", durable=True)
-    RAID = VarFolder("raid").by("stale_raid", durable=True)  # the members of software RAIDs that have its newest data
+    RAID = VarFolder("raid").by("stale_raid", durable=True)
     SAME = VarFolder("same").by("periodic")  # touched each minute while the copies are in sync: the age of a stale copy
 
     # The pair

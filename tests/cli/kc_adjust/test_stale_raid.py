@@ -4,6 +4,9 @@ import shutil
 
 import pytest
 
+from kisscluster.base.config import load
+from kisscluster.base.state import State
+from kisscluster.cluster.for_tools.rehearsal_inputs import fingerprint
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.cli.node import FakeNode, put
 
@@ -73,6 +76,17 @@ def test_array_with_only_its_dropped_member_is_not_attached(degraded):
     assert not changes(degraded) and done.returncode == 69 and STALE in done.stderr
     shown = degraded.call("kc-status").stdout
     assert f"web1: {STALE}" in shown and "with the right disk" in shown and "kc-adjust --discard-stale web1" in shown
+
+
+def test_rehearsal_from_before_the_arrays_start_hides_no_stale_copy_and_is_repeated(degraded, monkeypatch):
+    for name, value in degraded.environment().items():
+        monkeypatch.setenv(name, value)
+    boot(degraded, "sdb")
+    degraded.facts({"local/unready/web1": "its disk is missing: there is no volume group vg0 [group]"})
+    config, run = load(str(degraded.etc / "kisscluster.conf")), State(str(degraded.run))
+    before = fingerprint(config, run, False)
+    degraded.call("kc-adjust", "web1")
+    assert STALE in degraded.call("kc-status").stdout and fingerprint(config, run, False) != before
 
 
 def test_right_disk_is_attached_by_itself(degraded):

@@ -10,6 +10,7 @@ from kisscluster.base.config import Config, digest
 from kisscluster.base.state import RunState, State, system_path
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.cluster.decide.facts import STALE
 from kisscluster.cluster.for_tools import fence_check
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import REHEARSED
@@ -30,6 +31,7 @@ def fingerprint(config: Config, run: RunState, unready: bool) -> str:
     inputs += [run.read(what) or "" for what in (Run.KEPT_PROCESSOR, Run.KEPT_QEMU, Run.KEPT_KVM)]  # the peer's
     disks = kernel.read()
     inputs += sorted(disks) or [kernel.drbd_version()]  # a disk that comes up was repaired
+    inputs += [f"{name} {STALE}" for name in run.names(Run.MISSING_DISK) if run.read(Run.MISSING_DISK / name) == STALE]
     failed = [name for name, state in disks.items() if state.disk in FAILED_DISK]
     inputs += failed
     unready = unready or bool(failed)

@@ -177,7 +177,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
             explained |= {"apart", "disk", "resource"}
         if name in (*node.me.hung, *node.peer.hung):
             explained.add("apart")
-        found = [item for item in found if item.topic not in explained]
+        found = [item for item in found if item.topic not in explained or item.key == "disk:stale"]
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
         found += migrations.find_slowed(local, node, facts)
         if not node.missing:  # one machine has no resync, and cannot enlarge a disk

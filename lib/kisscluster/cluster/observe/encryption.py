@@ -68,12 +68,16 @@ def _attached_disks() -> list[str]:
 
 
 def has_encrypted_guests() -> bool:
-    """A new or locked node has no guest's disk attached, but can unpack a backup. There, any LUKS disk counts."""
+    """A new or locked node has no guest's disk attached, but can unpack a backup.
+
+    There, a LUKS disk counts unless it shows a file system, as a disk for backups does.
+    """
     if disks := _attached_disks():
         return any(map(_is_encrypted, disks))
     udev = State(system_path("/run/udev/data"))
-    devices = [name for name in udev.names(".") if name.startswith("b")]
-    return any("E:ID_FS_TYPE=crypto_LUKS\n" in text_of(udev.path(name)) for name in devices)
+    devices = [text_of(udev.path(name)) for name in udev.names(".") if name.startswith("b")]
+    luks = sum("E:ID_FS_TYPE=crypto_LUKS\n" in one for one in devices)
+    return luks > sum("E:DM_UUID=CRYPT-LUKS" in one and "E:ID_FS_USAGE=filesystem\n" in one for one in devices)
 
 
 def _volume_group(device: str) -> str:

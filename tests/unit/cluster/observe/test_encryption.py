@@ -93,3 +93,15 @@ def test_node_without_an_attached_disk_counts_as_encrypted_if_it_has_a_luks_disk
     assert not encryption.has_encrypted_guests()
     put(devices.root / "run/udev/data/b8:16", "E:ID_FS_TYPE=crypto_LUKS")
     assert encryption.has_encrypted_guests() and not remedies()
+
+
+@pytest.mark.parametrize(("content", "encrypted"), [("filesystem", False), ("raid", True)])
+def test_new_node_may_restore_from_an_encrypted_disk_for_backups(
+        devices: BlockDevices, content: str, encrypted: bool) -> None:
+    """To udev, a disk of LVM is `raid`."""
+    shutil.rmtree(devices.block / "drbd10/slaves")
+    put(devices.root / "run/udev/data/b8:16", "E:ID_FS_TYPE=crypto_LUKS")
+    put(devices.root / "run/udev/data/b253:0", f"E:DM_UUID=CRYPT-LUKS2-0123-usb\nE:ID_FS_USAGE={content}")
+    assert encryption.has_encrypted_guests() == encrypted
+    put(devices.root / "run/udev/data/b8:32", "E:ID_FS_TYPE=crypto_LUKS")
+    assert encryption.has_encrypted_guests()

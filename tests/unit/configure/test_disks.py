@@ -159,6 +159,19 @@ def test_definition_may_ask_for_more_after_an_interrupted_creation(pair: Pair, z
     assert_finished(pair)
 
 
+def test_mistyped_size_can_be_corrected_after_an_interrupted_creation(pair: Pair, zeroed: list[range]) -> None:
+    pair.define("a", disks=["1M"])
+    pair.apply()
+    pair.define("a", disks=["1M", "40M"])
+    pair.before_change = die_at("lvchange", 2)
+    assert pair.run().errors
+    pair.define("a", disks=["1M", "4M"])
+    assert any(error.endswith(f"delete it on both nodes with lvremove {DISK}.1") for error in pair.run().errors)
+    for node in pair.nodes:
+        node.lose(f"{DISK}.1")
+    assert "new empty disk 1" in pair.apply()[-1]
+
+
 def test_step_of_an_old_plan_does_not_zero_a_disk_that_another_run_has_finished(pair: Pair) -> None:
     pair.node1.volume(DISK, 41 * MIB, "kisscluster_new")
     pair.define("a", disks=["40M"], **{"import": (image := pair.image("a", 30 * MIB))})

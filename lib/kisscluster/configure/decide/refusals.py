@@ -13,7 +13,17 @@ from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
 from kisscluster.configure.decide import bad_sizes, cards, cloud_init, conf_text, new_space, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
-from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, extension_of, pool_of, removal_key
+from kisscluster.configure.decide.facts import (
+    NEW_TAG,
+    OWN_TAG,
+    Data,
+    Image,
+    Node,
+    Volume,
+    extension_of,
+    pool_of,
+    removal_key,
+)
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.stages import COPY_MARKS, grow
 from kisscluster.configure.decide.suspicions import how_to_delete
@@ -316,6 +326,8 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
     elif not fixed and disk.size >= guest.volume_size(volume) + disk.extent:
         why = "a disk is never made smaller: expected its earlier size; "
         why += f"with DRBD's meta-data it has {disk.size >> 20}M"
+        if NEW_TAG in disk.tags and volume.number in guest.blank:
+            why += f". It has no data yet, so you may delete it on both nodes with lvremove {path}"
     elif new_space.is_enlarged(guest, node, volume) and not (disk.linear or disk.thin):
         why = f"expected a linear or thin volume, because the new space of {path} has to be zeroed beforehand: "
         why += "enlarge it with lvextend on both nodes, and zero that space yourself"

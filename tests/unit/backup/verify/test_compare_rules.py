@@ -90,3 +90,9 @@ def test_old_data_in_a_large_disk_are_only_a_warning_and_stop_no_upgrade() -> No
     (found,) = compare_rules.unequal("web1", compare_rules.result(1 << 28, leftovers=True), 1 << 20, True)
     row = ALARMS[found.key]
     assert (row.level, row.stops_upgrade) == (Level.WARNING, False)
+
+
+@pytest.mark.parametrize("leftovers", [False, True])
+def test_every_difference_may_be_damage_of_the_copy_that_the_repair_trusts(leftovers: bool) -> None:
+    (found,) = compare_rules.unequal("web1", compare_rules.result(3, leftovers), 1, True)
+    assert "first rule out a failing disk" in found.advice

@@ -60,6 +60,8 @@ def installation(pair, desk):
         desk.type(steps(section("install", heading))[0].script)
     desk.type(f"sed -i s,{POOL},{LUKS}, pair.yml")
     desk.type(steps(section("install", "The installation"))[0].script)
+    (scratch,) = steps(section("encryption", "The scratch folder"))
+    pair.both(shlex.join(["sh", "-ec", scratch.script.replace("20G", "64M")]), PATIENCE)
 
 
 def guests(pair, desk):

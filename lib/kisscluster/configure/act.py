@@ -182,6 +182,8 @@ class Actor:
             call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text).checked("its DRBD resource")
             store(system_path(resource_text.FILE.format(name)), step.text.encode())
         forget_compared(self.local, name, step.blank)
+        if 0 in step.blank:  # the record is of a retired guest with that name
+            self.local.state.remove(Var.RAID / name)
         for volume in step.new:
             part = f"{name}/{volume.number}"
             if not call.runner.query("drbdadm", "get-gi", part).status:

@@ -329,3 +329,15 @@ def test_members_of_a_raid_are_forgotten_with_the_guests_disks(pair: Pair) -> No
     pair.node1.mark("raid/old", "0a1b2c3d/0")
     pair.apply()
     assert not (pair.node1.state / "raid/old").exists()
+
+
+def test_members_of_a_raid_follow_a_rename_and_do_not_apply_to_a_new_guest(pair: Pair) -> None:
+    pair.node1.mark("raid/old", "0a1b2c3d/0")
+    pair.define("old")
+    pair.apply()
+    assert not (pair.node1.state / "raid/old").exists()
+    pair.node1.mark("raid/old", "0a1b2c3d/0")
+    pair.undefine("old")
+    pair.define("new", was="old")
+    pair.apply()
+    assert (pair.node1.state / "raid/new").exists() and not (pair.node1.state / "raid/old").exists()

@@ -23,7 +23,8 @@ Stage = Callable[[Guest, Node], Iterable[Step]]
 COPY_MARKS = (Var.AHEAD.prefix, Var.SPLIT_BRAIN.prefix)
 REMOVED_WITH_DISKS = (*COPY_MARKS, Var.RAID.prefix, Var.IMPORT, *DISK_RECORDS)
 # Without them a comparison would count as the first one, and a domain controller would think that it was restored.
-MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, Var.WORDS.folder(Flags.GENERATION).prefix)
+MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, Var.WORDS.folder(Flags.GENERATION).prefix,
+                   Var.RAID.prefix)
 
 
 def take(stage: Stage, guest: Guest) -> list[Step]:

@@ -339,5 +339,6 @@ def test_members_of_a_raid_follow_a_rename_and_do_not_apply_to_a_new_guest(pair:
     pair.node1.mark("raid/old", "0a1b2c3d/0")
     pair.undefine("old")
     pair.define("new", was="old")
+    pair.broken["drbdadm sh-ll-dev"] = Completed(0, "/dev/vg0/old\n", "")
     pair.apply()
     assert (pair.node1.state / "raid/new").exists() and not (pair.node1.state / "raid/old").exists()

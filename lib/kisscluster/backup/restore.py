@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from kisscluster.backup import boot_hardware
+from kisscluster.backup.empty_guest import create_empty
 from kisscluster.backup.new_definition import NewDefinition, wider_retention
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
 from kisscluster.backup.pair.guest_list import Member
@@ -37,7 +38,6 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.toolkit.peer_lock import peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
-CONFIGURE_TIMEOUT = 7 * 86400.0  # zeroing a disk takes hours
 PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same moment to give up
 
 
@@ -128,10 +128,9 @@ class Restore:
             if not call.dry:
                 self.definition.write(call, str(self.backup), found.defaults, self.retention())
             call.progress(f"{self.name}: kc-configure creates and zeroes its disks")
-            args = ["--quiet", "--message", f"{self.name} restored", self.name]
-            done = call.runner.do("kc-configure", *args, timeout=CONFIGURE_TIMEOUT)
+            printed = create_empty(call, self.name)
             if not call.dry and self.name not in vm_names(local.config):
-                why = done.stderr.strip() or "are both nodes on? run kc-configure for details"
+                why = printed or "are both nodes on? run kc-configure for details"
                 why += f"\ncorrect that, and run again: {self.again}"
                 raise Failure(Exit.UNAVAILABLE, f"{self.name}: could not be created from {self.file}:\n{why}")
         finally:

@@ -103,6 +103,12 @@ def test_dry_run_of_configure_prints_the_pushes_and_changes_nothing(pair: Config
     assert [line.split("core")[0].split()[0] for line in done.stdout.splitlines() if "push" in line] == ["git", "git"]
 
 
+def test_progress_of_the_playbook_is_not_buffered_without_a_terminal(pair: ConfigurePair) -> None:
+    """A log file, or kc-restore, would get it hours late."""
+    pair.set_playbook("echo unbuffered=$PYTHONUNBUFFERED")
+    assert "unbuffered=1\n" in pair.call("kc-configure", "--check").stderr
+
+
 def test_quiet_configure_shows_the_output_of_a_failed_playbook(pair: ConfigurePair) -> None:
     pair.set_playbook("echo a task has failed; exit 2")
     done = pair.call("kc-configure", "-q")

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.configure.decide.progress import progress, zeroing_announcement
 from tests.cli.kc_restore.sample_backup import SIZES, is_restored
 from tests.cli.node import DEAD, FakeNode, put
 
@@ -68,6 +69,20 @@ def test_guest_that_a_restore_failed_to_create_does_not_start_with_empty_disks(
     assert f"kc-restore {backup}" in node.call("kc-status").stdout
     with node.qemu():
         assert node.call("kc-restore", str(backup)).returncode == 0 and is_restored(disks)
+
+
+@pytest.mark.parametrize("options", [[], ["-q"]])
+def test_restore_shows_the_progress_of_the_zeroing_while_it_lasts(
+        node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path, options: list[str]) -> None:
+    """kc-configure ends only when its lines have reached kc-restore's standard error."""
+    lines = [zeroing_announcement("mail", 1 << 40), progress("mail: disk", 1 << 30, 1 << 40, 1e8, "zeroed")]
+    put(node.base / "lines", "\n".join(lines))
+    wait = "" if options else 'timeout 30 sh -c "until grep -q zeroed /proc/$PPID/fd/2; do sleep 0.1; done" || exit'
+    script = f'#!/bin/sh\ntest "$1" = --quiet || cat {node.base}/lines >&2\n{wait}\necho no room >&2\nexit 1\n'
+    (node.base / "bin/kc-configure").write_text(script)
+    done = node.call("kc-restore", *options, str(backup), "--as", "mail")
+    assert [done.stderr.count(line) for line in lines] == [0 if options else 1] * 2, done.stderr
+    assert done.returncode == 69 and "mail.yml:\nkc-restore: no room\n" in done.stderr
 
 
 def test_restore_as_a_new_guest_is_refused_while_the_peer_is_dead(

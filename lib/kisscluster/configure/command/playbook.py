@@ -124,7 +124,7 @@ def run_playbook(call: Call, config: Config, peer: Peer | None) -> Outcome:
     call.write(call.run, Run.INVENTORY, json.dumps({"kisscluster": group}))
     collections = f"ANSIBLE_COLLECTIONS_PATH={system_path(COLLECTIONS)}"  # an ansible.cfg may name another
     settings = [YAML_OUTPUT, collections] if call.options.verbose else [collections, BRIEF]
-    if call.progress_line and not call.dry:
+    if not call.dry:
         settings = [*settings, UNBUFFERED]
     argv = ["env", *settings, "ansible-playbook", "-i", call.run.path(Run.INVENTORY), PLAYBOOK]
     argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(Run.PLAYBOOK_REPORT)}"]

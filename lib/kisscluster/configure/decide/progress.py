@@ -17,3 +17,7 @@ def zeroing_announcement(name: str, size: int) -> str:
 def progress(name: str, done: int, total: int, speed: float, verb: str = "copied") -> str:
     rest = about((total - done) / speed)
     return f"{name}: {amount(done)} of {amount(total)} {verb}, {speed / MIB:.0f} MiB/s, about {rest} left"
+
+
+def is_about_zeroing(line: str) -> bool:
+    return " to zero: about " in line or " zeroed, " in line

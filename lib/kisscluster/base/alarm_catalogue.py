@@ -257,9 +257,9 @@ ALARMS = {
         "the command gives that folder an encrypted volume: for its size, see /usr/share/doc/kisscluster/encryption.md",
         "scratch", topic=LOCAL, stops_upgrade=False),
     "scratch:unmounted": Row(WARNING, NO_JOBS + "its volume for {what} is not mounted", "mount -m {what}",
-        "if that fails, see /usr/share/doc/kisscluster/encryption.md", "unmounted", stops_upgrade=False),
+        "if the command fails, see /usr/share/doc/kisscluster/encryption.md", "unmounted", stops_upgrade=False),
     "swap:plain": Row(WARNING, "this node's guests are encrypted, but their memory can be swapped to {what}, which is "
-        "not", "swapoff {what}", "that lasts until the next boot: to encrypt the swap, see "
+        "not", "swapoff {what}", "the command switches it off until the next boot: to encrypt it, see "
         "/usr/share/doc/kisscluster/encryption.md", "swap", topic=LOCAL, stops_upgrade=False),
     "raid:degraded": Row(WARNING, "a software RAID is degraded: {arrays}",
         "cat /proc/mdstat; mdadm --detail /dev/{what}", "replace the failed disk, and add the new one with mdadm --add",

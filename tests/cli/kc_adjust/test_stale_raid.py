@@ -76,6 +76,7 @@ def test_array_with_only_its_dropped_member_is_not_attached(degraded):
     assert not changes(degraded) and done.returncode == 69 and STALE in done.stderr
     shown = degraded.call("kc-status").stdout
     assert f"web1: {STALE}" in shown and "with the right disk" in shown and "kc-adjust --discard-stale web1" in shown
+    assert "is missing" not in shown
 
 
 def test_rehearsal_from_before_the_arrays_start_hides_no_stale_copy_and_is_repeated(degraded, monkeypatch):
@@ -191,7 +192,9 @@ def test_copy_that_is_not_stale_is_not_discarded(degraded):
 
 def test_copy_stays_stale_after_a_dry_run_or_a_failed_invalidate(degraded):
     boot(degraded, "sdb")
-    degraded.call("kc-adjust", "--dry-run", "--discard-stale", "web1")
+    done = degraded.call("kc-adjust", "--dry-run", "--discard-stale", "web1")
+    assert done.returncode == 0 and done.stdout.endswith("kc-adjust web1\n") and STALE not in done.stderr
+    assert degraded.call("kc-adjust", "--first-copy", "--discard-stale", "web1").returncode == 2
     degraded.answer("drbdadm", "invalidate", "exit 20")
     assert not attaches(degraded, "--discard-stale") and not attaches(degraded)
 

@@ -203,7 +203,7 @@ def test_thin_volume_is_enlarged_without_zeroing_and_a_raid_of_lvm_is_refused(pa
     pair.node1.thin.add(DISK)
     pair.node2.layouts[DISK] = "raid,raid1"
     pair.define("a", disks=["30M"])
-    assert "node2: expected a linear or thin volume" in pair.refusal()
+    assert re.search("node2: expected a linear or thin volume.* to 31M .* from within the guest", pair.refusal())
     pair.node2.layouts.clear()
     assert pair.apply()[-1].endswith("disk 0 grown to 30M") and not zeroed
 

@@ -40,17 +40,18 @@ def refusal(call: Call, name: str) -> str:
     return f"{alarm.full_text}: {alarm.command}"
 
 
-def discard(call: Call, local: LocalNode, node: NodeFacts, vm: VmFacts) -> None:
-    """Have all of a stale copy resynced. The record changes last, so an interrupted run leaves it refused."""
+def discard(call: Call, local: LocalNode, node: NodeFacts, vm: VmFacts) -> bool:
+    """Have all of a stale copy resynced, or return False. The record changes last, so a killed run leaves it stale."""
     if not refusal(call, vm.name):
         call.log(f"{vm.name}: its copy on this node is not stale, and is kept")
-        return
+        return False
     if why := discard_refusal(node, vm):
         raise Failure(Exit.UNSAFE, f"{vm.name}: its stale copy is kept: {why}")
     call.log(f"{vm.name}: discarding its stale copy: all of it is resynced from the peer")
     drbd.invalidate(call.runner, vm.name).checked(f"{vm.name}: drbdadm invalidate")
     markers.drop_ahead(call, local, vm.name)
     call.write(local.state, Var.RAID / vm.name, str(Record(_members(call, vm.name))))
+    return True
 
 
 def _members(call: Call, name: str) -> frozenset[str]:

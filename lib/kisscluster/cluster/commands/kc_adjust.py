@@ -29,10 +29,11 @@ REFUSAL_TIMEOUT = 3.0  # seconds within which the kernel drops a connection that
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     vm_argument(parser)
+    which = parser.add_mutually_exclusive_group()
     text = "declare the guest's new disks usable while the peer is not installed"
-    parser.add_argument("--first-copy", action="store_true", help=text)
+    which.add_argument("--first-copy", action="store_true", help=text)
     text = "resync all of a copy whose software RAID has started from an old member"
-    parser.add_argument("--discard-stale", action="store_true", help=text)
+    which.add_argument("--discard-stale", action="store_true", help=text)
 
 
 def kernel_refuses(call: Call, name: str) -> bool:
@@ -124,8 +125,10 @@ def work(call: Call) -> int:
         # ask the kernel: the heartbeat's state may be from before DRBD found a split brain
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
-        if call.options.discard_stale:
-            stale_raid.discard(call, local, node, facts)
+        if call.options.discard_stale and stale_raid.discard(call, local, node, facts):
+            if call.dry:  # the checks below would still find the copy stale
+                call.runner.announce(f"kc-adjust {vm.name}")
+                return Exit.OK
             node, facts = facts_of(local, vm)
         if mine is None and awaits_disk(call, vm.name):
             call.answer(vm=vm.name, adjusted=False)

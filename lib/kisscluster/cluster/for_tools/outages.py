@@ -11,7 +11,7 @@ from kisscluster.base.problem import Problem
 from kisscluster.base.problem_list import problem_lines
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import STALE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, running_where
 from kisscluster.cluster.decide.start_order import memory_refusal
@@ -46,7 +46,8 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[s
     if running_where(node, vm) != "nowhere" or vm.stopped:
         return ""
     if vm.me.missing:
-        return "its disk on this node is missing: see kc-status on the peer too"
+        fault = "has old data" if vm.me.missing == STALE else "is missing"
+        return f"its disk on this node {fault}: see kc-status on the peer too"
     if pending := local.run.read(Run.PENDING / vm.name):
         return pending
     if failover_stalled(local.run, clock.boottime()):

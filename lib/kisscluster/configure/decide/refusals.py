@@ -330,7 +330,8 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
             why += f". It has no data yet, so you may delete it on both nodes with lvremove {path}"
     elif new_space.is_enlarged(guest, node, volume) and not (disk.linear or disk.thin):
         why = f"expected a linear or thin volume, because the new space of {path} has to be zeroed beforehand: "
-        why += "enlarge it with lvextend on both nodes, and zero that space yourself"
+        why += f"enlarge it to {guest.volume_size(volume) >> 20}M with lvextend on both nodes, run kc-configure again, "
+        why += "and zero that space from within the guest"
     elif data not in list(Data):
         why = f"{path}: {data}"
     elif data == Data.NO_METADATA and guest.is_theirs(node, volume):

@@ -4,10 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.backup.api import forget_compared
 from kisscluster.base.state import State
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.forked import LONGEST
 from tests.cli.node import LOG_IN, SILENCE, FakeNode
+from tests.cli.situations import call_and_node
 from tests.lab.pair import slowness
 
 pytestmark = pytest.mark.long
@@ -125,18 +127,70 @@ def add_difference(pair: Comparison, first: int = 0) -> None:
 LEFTOVERS = "3 blocks of 4 KiB differ since the first comparison"
 
 
-def test_first_comparison_copies_nothing_and_warns_of_old_data_until_the_repair(pair: Comparison) -> None:
-    """A resync would make the peer's good copy Inconsistent."""
-    pair.set_compared("")
-    add_difference(pair)
+def find_leftovers(pair: Comparison, compared: int = 0) -> None:
+    """Behind `compared`, every portion differs."""
+    pair.set_compared(f"0:{compared}")
+    add_difference(pair, compared)
+    marks = f"echo '3,1,1,-;{BAD}'; cat {pair.node.base}/marked > {pair.node.base}/proc"
+    pair.kernel_logs(f"test $2 = --start=0s -a {compared} != 0 || {{ {marks}; }}; echo '6,1,1,-;{DONE}'")
+    assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
+
+
+def steps(pair: Comparison) -> list[str]:
+    """Where each portion began, and each disconnect."""
+    calls = [line.split() for line in pair.node.called() if line.startswith("drbdadm ")]
+    return [words[2].removeprefix("--start=") if "verify" in words else words[1]
+            for words in calls if "verify" in words or "disconnect" in words]
+
+
+def test_first_comparison_stops_at_old_data_copies_nothing_and_warns_also_after_a_resync(pair: Comparison) -> None:
+    """A resync would make the peer's good copy Inconsistent, and any reconnect resyncs all that DRBD has marked."""
     for _ in range(2):
-        assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
-        assert not [line for line in pair.node.called() if "connect" in line]
-        assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
+        find_leftovers(pair)
+        assert steps(pair) == ["0s", "800s"]
+        assert (pair.record(), pair.record("compare.place")) == (LEFTOVERS, "finished")
+        assert pair.record("compare.whole"), "or it would become overdue"
+    pair.node.drbd("web1", PRIMARY)
     status = " ".join(pair.node.call("kc-status").stdout.split())
-    assert "was not zeroed" in status and "cannot fail over" in status and "kc-compare --mend web1" in status
+    assert "was not zeroed" in status and "cannot fail over" in status
+    assert "kc-compare --mend --share 100 web1" in status
+
+
+@pytest.mark.parametrize("marked", [12, 0])
+def test_repair_of_old_data_compares_and_copies_the_rest_in_portions(pair: Comparison, marked: int) -> None:
+    find_leftovers(pair)
+    pair.node.drbd("web1", PRIMARY, oos=marked)
+    pair.node.called()
+    before = pair.node.snapshot()
+    assert "drbdadm disconnect web1" in pair.compare("--mend", "-n")[1]
+    assert (pair.node.called(), pair.node.snapshot()) == ([], before)
+    code, answer, err = pair.compare("--mend")
+    assert (code, answer) == (0, "vm=web1 same=yes differing=0\n")
+    assert "comparing 96 MiB" in err and err.count("cannot fail over") == 1
+    assert steps(pair) == ["disconnect"] * bool(marked) + ["0s", "disconnect", "131072s", "disconnect"]
+    assert (pair.record(), pair.record("compare.once")) == ("the same", f"0:{SECTORS}")
+
+
+def test_interrupted_repair_of_old_data_keeps_the_warning_and_continues(pair: Comparison) -> None:
+    find_leftovers(pair)
+    interrupt_at(pair, 131072, option="--mend")
+    assert "was not zeroed" in " ".join(pair.node.call("kc-status").stdout.split())
     assert pair.compare("--mend")[0] == 0
-    assert pair.compare()[0] == 1 and pair.record() == "3 blocks of 4 KiB differ", "from now on it is damage"
+    assert steps(pair) == ["131072s", "disconnect"]
+
+
+def test_damage_in_space_that_was_seen_equal_is_reported_while_old_data_wait_for_their_repair(pair: Comparison) -> None:
+    find_leftovers(pair, compared=1600)
+    assert pair.record() == LEFTOVERS
+    add_difference(pair)
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    assert pair.compare("--nightly")[0] == 1 and pair.record() == "3 blocks of 4 KiB differ"
+
+
+def test_new_guest_does_not_inherit_the_warning_about_a_retired_guests_old_data(pair: Comparison) -> None:
+    find_leftovers(pair)
+    forget_compared(call_and_node(pair.node)[1], "web1", [0])
+    assert "was not zeroed" not in " ".join(pair.node.call("kc-status").stdout.split())
 
 
 @pytest.mark.parametrize(("compared", "first", "result"), [
@@ -147,14 +201,6 @@ def test_compare_of_a_grown_disk_tells_old_data_in_the_added_blocks_from_damage_
     add_difference(pair, first)
     assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n") and pair.record() == result
     assert "drbdadm disconnect web1" not in pair.node.called()
-
-
-def test_continued_first_comparison_still_reports_old_data(pair: Comparison) -> None:
-    pair.set_compared("")
-    add_difference(pair)
-    interrupt_at(pair, 131072)
-    assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
-    assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
 
 
 def test_compare_of_a_grown_disk_skips_new_space_until_earlier_damage_is_repaired(pair: Comparison) -> None:
@@ -174,7 +220,7 @@ def test_difference_counts_as_old_data_on_the_first_run_after_an_earlier_release
     pair.node.facts({"../lib/past/compare/web1": "1797000000 the same"})
     add_difference(pair)
     assert pair.compare()[0] == 1
-    assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, f"0:{SECTORS}")
+    assert (pair.record(), pair.record("compare.once")) == (LEFTOVERS, "")
 
 
 def test_compare_still_reports_differing_blocks_that_an_earlier_release_found(pair: Comparison) -> None:
@@ -186,12 +232,12 @@ def test_compare_still_reports_differing_blocks_that_an_earlier_release_found(pa
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def interrupt_at(pair: Comparison, start: int, volume: int = 0) -> None:
+def interrupt_at(pair: Comparison, start: int, volume: int = 0, option: str = "--nightly") -> None:
     """Run a comparison that fails at this portion. A difference that was added is still found."""
     answers = {file: file.read_text() for file in (pair.node.base / "answers").iterdir()}
     for file, script in answers.items():
         file.write_text(f'test "$2 $5" != "--start={start}s web1/{volume}" || exit 11\n{script}')
-    assert pair.compare("--nightly")[0] == 69
+    assert pair.compare(option)[0] == 69
     for file, script in answers.items():
         file.write_text(script)
     pair.node.called()

@@ -152,6 +152,7 @@ def test_first_comparison_of_a_disk_that_was_never_zeroed_warns_and_leaves_both_
     assert compare(pair, "web1", 1).startswith("vm=web1 same=no ")
     status = pair.run("node1", "kc-status", SLOW, check=False).stdout
     print(status)
-    assert "was not zeroed" in " ".join(status.split()) and "kc-compare --mend web1" in status
-    assert "cannot fail over" in pair.run("node1", "kc-compare --mend web1", SLOW).stderr
+    command = "kc-compare --mend --share 100 web1"
+    assert "was not zeroed" in " ".join(status.split()) and command in status
+    assert "cannot fail over" in pair.run("node1", command, SLOW).stderr
     assert compare(pair, "web1", 1) == "vm=web1 same=yes differing=0\n"

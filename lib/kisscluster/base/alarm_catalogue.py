@@ -438,10 +438,11 @@ ALARMS = {
         "data there", *MEND),
     "unequal:few": Row(WARNING, "its two copies are not the same, {result}: swap can cause that, but so can a failing "
         "disk", *MEND, stops_upgrade=False),
-    "unequal:leftovers": Row(WARNING, "its two copies are not the same, {result}: a disk that was not zeroed when it "
-        "was created or enlarged has other old data on each node, where the guest has never written", MEND[0],
-        "first rule out a failing disk, whose damage counts as old data too; and choose a quiet time: until the "
-        "command has copied those blocks, the guest cannot fail over", stops_upgrade=False),
+    "unequal:leftovers": Row(WARNING, "its first comparison found differences, and the rest waits for you: a disk that "
+        "was not zeroed when it was created or enlarged has other old data on each node",
+        "kc-compare --mend --share 100 {vm}", "first rule out a failing disk: the command trusts the copy that is in "
+        "use. Choose a quiet time: it can take hours, in which the guest's disk is slower and it often cannot fail "
+        "over", stops_upgrade=False),
     "size:bad": Row(WARNING, "at the size of its disk {number}, DRBD can leave the last 256 KiB out of a resync",
         "kc-configure", "the command enlarges it once both copies are in sync; for a disk that you made by hand, see "
         "`size` in /usr/share/doc/kisscluster/trouble.md", stops_upgrade=False),

@@ -318,7 +318,7 @@ class Past:
     COMPARE = RecordKind("compare")  # the last result: of a whole comparison, of a part that differs, or of a repair
     COMPARE_FAILED = RecordKind("compare.failed")  # why the job last failed
     COMPARE_SINCE = RecordKind("compare.since")  # since when comparisons are expected
-    COMPARE_ONCE = RecordKind("compare.once")  # how much of its disks has ever been compared, or was zeroed
+    COMPARE_ONCE = RecordKind("compare.once")  # how much of its disks was ever seen equal, repaired or zeroed
     COMPARE_PLACE = RecordKind("compare.place")  # the progress of an unfinished comparison
     COMPARE_WHOLE = RecordKind("compare.whole")  # when a comparison last reached the end; the text is when it began
 

@@ -186,9 +186,8 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     here = running_where(node, vm) != "peer"
     there, out = "" if here else PEER, comparisons.find_uncompared(local, node, vm)
     compared = job_history.read(local, Past.COMPARE, vm.name)
-    may_differ = lacking > 0 and vm.me.same  # DRBD has marked blocks, and no resync will copy them
-    if compared and may_differ:
-        out += unequal(vm.name, compared.text, lacking, here)
+    if compared:  # during a resync, DRBD's marks are no comparison's
+        out += unequal(vm.name, compared.text, lacking if vm.me.same else 0, here)
     if why := unreadable(local, conf):
         return [*out, problem("unbootable:unreadable", vm.name, there, reason=why)]
     if is_too_long_to_read(local, conf):

@@ -18,10 +18,10 @@ def note_result(call: Call, local: LocalNode, name: str, result: str, done: str)
 
 
 class CompareRecord:
-    """This run's work is `old`, from where the last run stopped, and then `new`, which was never compared.
+    """This run's work is `old`, from where the last run stopped, and then `new`, which was never seen equal.
 
-    A difference in new space counts as `leftovers`: each node may have other old data where the guest has not written.
-    Later comparisons find them again, so the result keeps that name until they are repaired.
+    A difference in old space is damage. One in new space counts as `leftovers`: each node may have other old data
+    where the guest has not written. That space stays new until it is repaired.
     """
 
     def __init__(self, call: Call, local: LocalNode, name: str, disks: list[Portion]) -> None:
@@ -31,12 +31,12 @@ class CompareRecord:
         once = job_history.read(local, Past.COMPARE_ONCE, name)
         self.compared = compare_rules.parse_compared(once.text) if once else {}
         self.earlier = self._to_continue()
-        self.leftovers = False
+        self.leftovers = 0  # blocks
         self.progress = self.earlier or Progress(int(clock.wall()))
         new, old = compare_rules.new_and_old(sorted(disks), self.compared)
-        if self.result and self.result.text != EQUAL and kernel.out_of_sync().get(name):
-            self.leftovers = self.result.text.endswith(LEFTOVERS)
-            if not old and not self.leftovers:  # without a record, that difference may be anywhere
+        found_damage = self.result and self.result.text != EQUAL and not self.result.text.endswith(LEFTOVERS)
+        if found_damage and kernel.out_of_sync().get(name):
+            if not old:  # without a record, that difference may be anywhere
                 new, old = [], new
         else:  # any resync has repaired what was found
             self.progress = self.progress._replace(differing=0)
@@ -54,36 +54,45 @@ class CompareRecord:
     @property
     def has_damage(self) -> bool:
         """New space waits for its repair, because its leftovers would count as damage too."""
-        return bool(self.progress.differing) and not self.leftovers
+        return bool(self.progress.differing)
+
+    @property
+    def differing(self) -> int:
+        return self.progress.differing or self.leftovers
 
     @property
     def text(self) -> str:
-        return compare_rules.result(self.progress.differing, self.leftovers)
+        return compare_rules.result(self.differing, leftovers=not self.has_damage)
 
     def add(self, part: Portion, differing: int, is_new: bool) -> None:
         """The alarm comes before the place, so that a kill between the two loses no difference."""
         result = job_history.read(self.local, Past.COMPARE, self.name)
         if result and result != self.result and result.text == EQUAL:  # it was repaired meanwhile
-            self.result, self.leftovers, self.progress = result, False, self.progress._replace(differing=0)
+            self.result, self.progress = result, self.progress._replace(differing=0)
         if differing:
             # or the result could pass for that of a whole comparison
             self._write(Past.COMPARE_PLACE, str(self.progress))
-            self.leftovers = self.leftovers or is_new
-            self.progress = self.progress._replace(differing=self.progress.differing + differing)
+            if is_new:
+                self.leftovers = differing
+            else:
+                self.progress = self.progress._replace(differing=self.progress.differing + differing)
             note_result(self.call, self.local, self.name, self.text, "compared in part")
             self.result = job_history.read(self.local, Past.COMPARE, self.name)
-        if is_new:
-            self.compared[part.volume] = part.end
-            self._write(Past.COMPARE_ONCE, compare_rules.compared_text(self.compared))
+        elif is_new:
+            self.note_equal(part)
         self.progress = self.progress.after(part)
         self._write(Past.COMPARE_PLACE, str(self.progress))
 
+    def note_equal(self, part: Portion) -> None:
+        self.compared[part.volume] = part.end
+        self._write(Past.COMPARE_ONCE, compare_rules.compared_text(self.compared))
+
     def finish(self) -> int:
-        """Return the number of differing blocks."""
+        """Return the number of differing blocks. Space that waits for a repair makes no comparison overdue."""
         self._write(Past.COMPARE_WHOLE, str(self.progress.begun))
         self._write(Past.COMPARE_PLACE, FINISHED)
         note_result(self.call, self.local, self.name, self.text, "compared")
-        return self.progress.differing
+        return self.differing
 
     def _write(self, kind: RecordKind, text: str) -> None:
         job_history.write_here(self.call, self.local, kind / self.name, text)

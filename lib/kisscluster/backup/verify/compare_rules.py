@@ -96,7 +96,7 @@ def again(found: Iterable[Portion]) -> list[Portion]:
 
 
 def parse_compared(text: str) -> dict[int, int]:
-    """Sectors of each volume, counted from its start, that were compared or zeroed: `0:41943040 1:2097152`."""
+    """Sectors of each volume, counted from its start, that were seen equal or zeroed: `0:41943040 1:2097152`."""
     return {int(volume): int(end) for volume, end in re.findall(r"\b(\d+):(\d+)\b", text)}
 
 
@@ -105,7 +105,7 @@ def compared_text(compared: dict[int, int]) -> str:
 
 
 def new_and_old(disks: Iterable[Portion], compared: dict[int, int]) -> tuple[list[Portion], list[Portion]]:
-    """Split the disks into what was never compared (a new disk, or the end of a grown one) and the rest."""
+    """Split the disks into what was never seen equal (a new disk, or the end of a grown one) and the rest."""
     new, old = list[Portion](), list[Portion]()
     for disk in disks:
         end = min(disk.end, compared.get(disk.volume, 0) // SECTORS * SECTORS)
@@ -159,6 +159,14 @@ def repair_risk(name: str, marked: int) -> str:
     return f"{name}: {copy}. Until then the peer's copy is unusable, and the guest cannot fail over"
 
 
+def leftovers_risk(name: str, parts: Iterable[Portion]) -> str:
+    size = amount(sum(part.end - part.start for part in parts) * 512)
+    return (
+        f"{name}: comparing {size} in portions, and overwriting what differs on the peer. During each resync the "
+        "peer's copy is unusable, and the guest cannot fail over. After an interruption, the same command continues"
+    )
+
+
 def result(blocks: int, leftovers: bool = False) -> str:
     """The text that is stored and shown."""
     if not blocks:
@@ -168,8 +176,11 @@ def result(blocks: int, leftovers: bool = False) -> str:
 
 
 def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
-    """`text` is the stored result, and `marked` DRBD's own count in MiB. `here`: the guest runs on this node."""
-    if text == EQUAL:
+    """`text` is the stored result, and `marked` DRBD's own count in MiB. `here`: the guest runs on this node.
+
+    A resync repairs the marked blocks, but not the leftovers behind them.
+    """
+    if text == EQUAL or not (marked or text.endswith(LEFTOVERS)):
         return []
     blocks = text.partition(" ")[0]
     is_few = blocks.isdecimal() and int(blocks) * SECTORS <= FEW * MIB and marked <= FEW

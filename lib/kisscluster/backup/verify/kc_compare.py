@@ -4,8 +4,9 @@ import argparse
 import os
 import shlex
 from collections.abc import Iterator
+from contextlib import contextmanager
 
-from kisscluster.backup.nightly import comparisons
+from kisscluster.backup.nightly import comparisons, job_history
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_record import CompareRecord, note_result
 from kisscluster.backup.verify.compare_rules import LogReport, Portion
@@ -16,7 +17,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Past, Run
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import (
@@ -76,6 +77,10 @@ class Comparison:
             result = "not compared to the end" if self.begun else "not compared"
             raise Failure(Exit.AGAIN, f"{self.vm.name}: {result}: {why}")
         return compare_rules.refusal_for_now(node, facts, kernel.read(), self.call.run.read(Run.PLAN) or "")
+
+    def wait_for_turn(self) -> None:
+        while self.refusal_for_now():
+            clock.sleep(WAIT_INTERVAL)
 
     def pause(self, seconds: float) -> None:
         """A pause can take minutes, so keep checking whether the comparison has to end."""
@@ -161,8 +166,7 @@ class Comparison:
         size, interruptions = FIRST_PORTION, 0
         pause = (100 - self.call.options.share) / self.call.options.share
         while parts:
-            while self.refusal_for_now():
-                clock.sleep(WAIT_INTERVAL)
+            self.wait_for_turn()
             part = parts[0]._replace(end=min(parts[0].end, parts[0].start + size))
             with self.call.locked(Lock.VERIFY):
                 begun = clock.monotonic()
@@ -192,6 +196,15 @@ class Comparison:
     def compare(self, parts: list[Portion], record: CompareRecord, undo: Undo, is_new: bool) -> None:
         for part, found in self.portions(parts, undo):
             record.add(part, sum(one.blocks for one in self.confirmed(found, undo)), is_new)
+            if record.leftovers:  # DRBD marks what differs, and any reconnect would resync all of it
+                return
+
+    def make_equal(self) -> None:
+        """Copy what DRBD has marked so far."""
+        self.wait_for_turn()
+        if kernel.out_of_sync().get(self.vm.name):
+            copy_marked(self.call, self.local, self.vm, prints_risk=False)
+            wait_for_repair(self.call, self.local, self.vm)
 
 
 def disks(name: str) -> list[Portion]:
@@ -209,17 +222,26 @@ def lock_pair(call: Call, local: LocalNode, name: str) -> None:
         raise busy
 
 
-def run(call: Call, local: LocalNode, vm: Vm) -> int:
+def prepare(call: Call, local: LocalNode, vm: Vm) -> Comparison:
+    """Raise Failure if no comparison can begin now."""
     if (node := facts_of(local, vm)[0]).missing:
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: {node.why_unheard}")
     comparison = Comparison(call, local, vm)
     if why := comparison.refusal_for_now():
         raise Failure(Exit.AGAIN, f"{vm.name}: not compared: {why}")
-    if call.dry:
-        for part in disks(vm.name):
-            drbd.verify_alg(call.runner, vm.name, ALGORITHM)
-            drbd.verify(call.runner, vm.name, part.volume, part.start, part.end)
-        return Exit.OK
+    return comparison
+
+
+def preview(call: Call, name: str, parts: list[Portion]) -> None:
+    for part in parts:
+        drbd.verify_alg(call.runner, name, ALGORITHM)
+        drbd.verify(call.runner, name, part.volume, part.start, part.end)
+
+
+@contextmanager
+def exclusive(comparison: Comparison) -> Iterator[Undo]:
+    """Be the pair's only comparison, and clean up afterwards."""
+    call, local, vm = comparison.call, comparison.local, comparison.vm
 
     def clean_up_all(last: str) -> None:
         comparison.clean_up(last)
@@ -230,6 +252,15 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         lock_pair(call, local, vm.name)
         if not comparison.ready and (on_peer := comparison.unset_on_peer()).status:
             raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: ssh {local.config.peer.name}: {on_peer.message}")
+        yield undo
+
+
+def run(call: Call, local: LocalNode, vm: Vm) -> int:
+    comparison = prepare(call, local, vm)
+    if call.dry:
+        preview(call, vm.name, disks(vm.name))
+        return Exit.OK
+    with exclusive(comparison) as undo:
         record = CompareRecord(call, local, vm.name, disks(vm.name))
         if record.earlier:
             call.log(f"{vm.name}: continuing the comparison that began {clock.format_time(record.earlier.begun)}")
@@ -237,20 +268,23 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         if not record.has_damage:
             comparison.compare(record.new, record, undo, is_new=True)
         blocks = record.finish()
-    if blocks:
+    if record.leftovers:
+        call.error(f"{vm.name}: its first comparison stopped at blocks that differ, probably old data: see kc-status")
+    elif blocks:
         call.error(f"{vm.name}: its two copies differ: {record.text}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
 
 
-def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:
+def copy_marked(call: Call, local: LocalNode, vm: Vm, prints_risk: bool) -> None:
     """Disconnect and reconnect: DRBD then copies the marked blocks. It never overwrites a primary."""
     with call.locked(Lock.GUEST.of(vm.name), LOCK_TIMEOUT):
         node, facts = facts_of(local, vm)
         marked = kernel.out_of_sync().get(vm.name) or 0
         if why := compare_rules.repair_refusal(node, facts, marked):
             raise Failure(Exit.UNSAFE, f"{vm.name}: not repaired: {why}")
-        call.log(compare_rules.repair_risk(vm.name, marked))
+        if prints_risk:
+            call.log(compare_rules.repair_risk(vm.name, marked))
         # until the reconnect, the guest writes to this copy only
         markers.set_ahead(call, local, vm.name)
         ended = drbd.disconnect_from_primary(call.runner, vm.name)
@@ -260,8 +294,7 @@ def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:
         drbd.connect(call.runner, vm.name)  # if this fails, the next tick connects
 
 
-def repair(call: Call, local: LocalNode, vm: Vm) -> int:
-    copy_marked(call, local, vm)
+def wait_for_repair(call: Call, local: LocalNode, vm: Vm) -> None:
     end = clock.monotonic() + call.timeout
     while not call.dry and not is_repaired(vm.name):
         if why := compare_rules.unheard(facts_of(local, vm)[0]):
@@ -269,6 +302,37 @@ def repair(call: Call, local: LocalNode, vm: Vm) -> int:
         if clock.monotonic() > end:
             raise Failure(Exit.TIMEOUT, f"{vm.name}: its copies still differ: see kc-status")
         clock.sleep(POLL_INTERVAL)
+
+
+def repair_marked(call: Call, local: LocalNode, vm: Vm) -> int:
+    # during a portion the peer has a verify-alg, with which it would refuse the reconnect
+    with call.locked(Lock.VERIFY, min(PORTION_TIMEOUT, call.timeout)):
+        copy_marked(call, local, vm, prints_risk=True)
+        wait_for_repair(call, local, vm)
+        return report_repair(call, local, vm)
+
+
+def repair_leftovers(call: Call, local: LocalNode, vm: Vm) -> int:
+    """Portion by portion, so that an interruption leaves little marked."""
+    comparison = prepare(call, local, vm)
+    record = CompareRecord(call, local, vm.name, disks(vm.name))
+    risk = compare_rules.leftovers_risk(vm.name, record.new)
+    if call.dry:
+        call.log(risk)
+        preview(call, vm.name, record.new)
+        drbd.disconnect_from_primary(call.runner, vm.name)
+        drbd.connect(call.runner, vm.name)
+        return Exit.OK
+    with exclusive(comparison) as undo:
+        call.log(risk)
+        comparison.make_equal()
+        for part, _ in comparison.portions(record.new, undo):
+            comparison.make_equal()
+            record.note_equal(part)
+        return report_repair(call, local, vm)
+
+
+def report_repair(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.dry:
         note_result(call, local, vm.name, compare_rules.EQUAL, "repaired")
     if comparisons.progress(local, vm.name):
@@ -292,9 +356,10 @@ def work(call: Call) -> int:
     call.progress(f"{vm.name}: {'repairing' if call.options.mend else 'comparing'}")
     if not call.options.mend:
         return run(call, local, vm)
-    # during a portion the peer has a verify-alg, with which it would refuse the reconnect
-    with call.locked(Lock.VERIFY, min(PORTION_TIMEOUT, call.timeout)):
-        return repair(call, local, vm)
+    result = job_history.read(local, Past.COMPARE, vm.name)
+    if result and result.text.endswith(compare_rules.LEFTOVERS):
+        return repair_leftovers(call, local, vm)
+    return repair_marked(call, local, vm)
 
 
 PURPOSE = "Compare the two copies of a guest's disks."

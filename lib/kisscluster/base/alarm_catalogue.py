@@ -438,7 +438,7 @@ ALARMS = {
         "data there", *MEND),
     "unequal:few": Row(WARNING, "its two copies are not the same, {result}: swap can cause that, but so can a failing "
         "disk", *MEND, stops_upgrade=False),
-    "unequal:leftovers": Row(WARNING, "its first comparison found differences, and the rest waits for you: a disk that "
+    "unequal:leftovers": Row(WARNING, "its first comparison found differences, and skips the rest: a disk that "
         "was not zeroed when it was created or enlarged has other old data on each node",
         "kc-compare --mend --share 100 {vm}", "first rule out a failing disk: the command trusts the copy that is in "
         "use. Choose a quiet time: it can take hours, in which the guest's disk is slower and it often cannot fail "

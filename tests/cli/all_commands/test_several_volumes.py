@@ -1,6 +1,8 @@
 """The commands keep a guest's volumes together. tests/virtual plays the same on the kernel."""
 
+import os
 import subprocess
+import time
 
 import pytest
 
@@ -193,6 +195,16 @@ def test_skipped_volume_of_a_partly_failed_copy_is_resynced_and_not_detached(nod
 def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node, first, result, calls):
     node.volume_states("web1", first, PRIMARY, oos=4)
     put(node.lib / "past/compare/web1", f"1700000000 {result}")
+    node.call("kc-housekeeping")
+    assert changes(node) == calls
+
+
+@pytest.mark.parametrize(("age", "calls"), [(0, []), (3600, ["disconnect web1", "connect web1"])])
+def test_old_data_keep_no_skipped_volume_from_its_resync_once_their_comparison_is_over(node, age, calls):
+    node.volume_states("web1", PRIMARY, PRIMARY, oos=4)
+    put(node.lib / "past/compare/web1", "1700000000 9 blocks of 4 KiB differ since the first comparison")
+    put(place := node.lib / "past/compare.place/web1", "")
+    os.utime(place, (time.time() - age,) * 2)
     node.call("kc-housekeeping")
     assert changes(node) == calls
 

@@ -4,7 +4,7 @@ from contextlib import nullcontext
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
-from kisscluster.base.state_names import Lock, Past, Run, Var
+from kisscluster.base.state_names import LEFTOVERS, Lock, Past, Run, Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel
@@ -16,7 +16,11 @@ RECENT = 120.0  # seconds since a change of DRBD's state; several ticks
 def _may_differ_by_comparison(local: LocalNode, name: str) -> bool:
     """A comparison also marks blocks, but does not show which copy is right."""
     result = (local.state.read(Var.PAST.folder(Past.COMPARE) / name) or "").partition(" ")[2]
-    return result[:1].isdecimal() or name in (local.run.read(Run.COMPARING), local.run.read(Run.COMPARING.peer))
+    differs = result[:1].isdecimal()
+    if result.endswith(LEFTOVERS):  # they can wait for months. The comparison's own end is no reconnect
+        age = local.state.age(Var.PAST.folder(Past.COMPARE_PLACE) / name)
+        differs = age is not None and age < 2 * RECENT
+    return differs or name in (local.run.read(Run.COMPARING), local.run.read(Run.COMPARING.peer))
 
 
 def resync_skipped(call: Call, local: LocalNode, name: str) -> bool:

@@ -16,4 +16,5 @@ def warn_of_peers_snapshots(call: Call, guests: Iterable[str]) -> None:
 
 def snapshot_refusal(action: str, guests: list[str]) -> Failure:
     delete = " && ".join(f"kc-snapshot --delete {name}" for name in guests)
-    return Failure(Exit.UNSAFE, f"{action} would end the snapshot of {', '.join(guests)}: roll back first, or type: {delete}")
+    why = f"{action} would end the snapshot of {', '.join(guests)}"
+    return Failure(Exit.UNSAFE, f"{why}: roll back first, or type: {delete}")

@@ -272,7 +272,7 @@ def test_guest_created_for_a_restore_stays_stopped(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [
-    ("0:2048 1:99999 10:8", "0:2048 1:4008 10:8"), ("0:4008", "0:8104 1:4008")])
+    ("0:2048 1:99999 10:8", "0:2048 1:6056 10:8"), ("0:4008", "0:8104 1:6056")])
 def test_zeroed_space_is_recorded_as_equal_unless_space_before_it_was_never_compared(
         pair: Pair, before: str, after: str) -> None:
     grow_and_add(pair)

@@ -104,10 +104,11 @@ def compare(pair: VirtualPair, name: str, volumes: int) -> str:
     quick = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=50M"
     pair.both(" && ".join(f"{quick} {name}/{number}" for number in range(volumes)) + " && dmesg --clear", SLOW)
     later = f"kc-compare --share 100 {name}; test $? = 75"
-    output = pair.run("node1", f"while {later}; do sleep 2; done", SLOW).stdout
+    done = pair.run("node1", f"while {later}; do sleep 2; done", SLOW)
+    assert done.stdout, done.stderr
     for log in pair.both("dmesg"):
         assert "Verify" in log and "Inconsistent" not in log and "Disconnecting" not in log, log
-    return output
+    return done.stdout
 
 
 @pytest.mark.parametrize("kind", DISKS)

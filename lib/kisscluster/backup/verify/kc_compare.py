@@ -17,7 +17,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state_names import Lock, Past, Run
+from kisscluster.base.state_names import LEFTOVERS, Lock, Past, Run
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import (
@@ -357,7 +357,7 @@ def work(call: Call) -> int:
     if not call.options.mend:
         return run(call, local, vm)
     result = job_history.read(local, Past.COMPARE, vm.name)
-    if result and result.text.endswith(compare_rules.LEFTOVERS):
+    if result and result.text.endswith(LEFTOVERS):
         return repair_leftovers(call, local, vm)
     return repair_marked(call, local, vm)
 

@@ -167,7 +167,7 @@ def test_repair_of_old_data_compares_and_copies_the_rest_in_portions(pair: Compa
     code, answer, err = pair.compare("--mend")
     assert (code, answer) == (0, "vm=web1 same=yes differing=0\n")
     assert "comparing 96 MiB" in err and err.count("cannot fail over") == 1
-    assert steps(pair) == ["disconnect"] * bool(marked) + ["0s", "disconnect", "131072s", "disconnect"]
+    assert steps(pair) == (["disconnect"] if marked else []) + ["0s", "disconnect", "131072s", "disconnect"]
     assert (pair.record(), pair.record("compare.once")) == ("the same", f"0:{SECTORS}")
 
 

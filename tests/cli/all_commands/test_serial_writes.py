@@ -39,8 +39,9 @@ flush_both_copies(sys.argv[2:])
 """
 NEW_DISK = """
 import sys
-from kisscluster.configure.disks import _clear
-_clear(None, sys.argv[1], 0, 0)
+from kisscluster.configure import zeroing
+zeroing.PIECE = 8 << 20
+zeroing.zero_backwards(None, sys.argv[1], 0, 32 << 20, float("inf"))
 """
 
 
@@ -98,8 +99,8 @@ def test_rollback_of_scattered_blocks_waits_only_for_its_flushes(disk: Path) -> 
     assert disk.read_bytes().count(b"!") == len(DATA) // 2
 
 
-def test_clearing_a_new_hard_disk_waits_for_one_flush(disk: Path) -> None:
-    os.truncate(disk, 100 << 30)
+def test_zeroing_a_new_hard_disk_waits_for_one_flush(disk: Path) -> None:
+    os.truncate(disk, 32 << 20)
     assert waits(disk.parent, [*PYTHON, NEW_DISK, disk]) == 1
 
 

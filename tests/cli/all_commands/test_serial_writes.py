@@ -99,9 +99,9 @@ def test_rollback_of_scattered_blocks_waits_only_for_its_flushes(disk: Path) -> 
     assert disk.read_bytes().count(b"!") == len(DATA) // 2
 
 
-def test_zeroing_a_new_hard_disk_waits_for_one_flush(disk: Path) -> None:
+def test_zeroing_a_hard_disk_waits_for_one_write_of_each_8_mib_and_one_flush(disk: Path) -> None:
     os.truncate(disk, 32 << 20)
-    assert waits(disk.parent, [*PYTHON, NEW_DISK, disk]) == 1
+    assert waits(disk.parent, [*PYTHON, NEW_DISK, disk], direct=True) == 4 + 1
 
 
 def test_failover_syncs_three_times_for_each_guest(node: FakeNode) -> None:

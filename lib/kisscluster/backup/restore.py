@@ -15,7 +15,7 @@ from kisscluster.backup.pair.guest_list import Member
 from kisscluster.backup.restore_fit import describe, misfits, missing
 from kisscluster.backup.restore_owner import adopt, check_owner, guest_for, note_unchanged
 from kisscluster.backup.store.find_backup import Chosen, definition_of, offering
-from kisscluster.backup.store.reader import Archive, Found
+from kisscluster.backup.store.reader import Found
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
@@ -63,7 +63,7 @@ class Restore:
         again += [option for option in given if given[option]]
         again += ["--scratch", call.options.scratch] if call.options.scratch else []
         self.again = shlex.join(again)
-        if call.options.fetch and not isinstance(self.backup, Archive):
+        if call.options.fetch and not self.backup.is_archive:
             raise Failure(Exit.USAGE, f"--fetch: {self.backup} is a folder: copy it to a local disk, and restore that")
         self.progress, self.end = ("", 0), 0.0
         self.definition = NewDefinition(local.config, self.name, self.saved, self.is_clone)
@@ -175,7 +175,7 @@ class Restore:
     def without_store(self) -> str:
         """The advice for a backup that could be read only while the guest ran."""
         why = f"the backup was readable until {self.name} stopped: is that the store's name server, router or VPN?"
-        if isinstance(self.backup, Archive):
+        if self.backup.is_archive:
             return f"{why} Then copy its data to the scratch folder first:\n  {self.again} --fetch"
         return f"{why} Then copy {self.backup} to a local disk, and restore that copy"
 

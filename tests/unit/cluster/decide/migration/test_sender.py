@@ -38,7 +38,8 @@ def test_each_phase_of_the_sender_ends_in_time_and_never_returns(facts, reason):
     assert {*SECONDS, Phase.ENDED} == set(Phase)
     for state in states(reason):
         assert next_step(state, facts, 0).phase.value >= state.phase.value
-        if not (state.phase is Phase.RELEASING and facts.vm.connected and facts.vm.peer.unflushed):
+        awaits_flush = facts.guest == "postmigrate" and facts.vm.connected and facts.vm.peer.unflushed
+        if not (state.phase is Phase.RELEASING and awaits_flush):
             assert next_step(state, facts, SECONDS[state.phase] + 0.1).phase.value > state.phase.value
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from pathlib import Path
 from textwrap import dedent
 
@@ -10,7 +11,8 @@ import pytest
 
 from tests.scenario.language import CONDITIONS, FAULTS, FOLDER, HEADER, parse
 
-TEXT = (Path(__file__).parents[2] / "docs/dev/scenarios.md").read_text()
+PAGES = Path(__file__).parents[2] / "docs/dev"
+TEXT = (PAGES / "scenarios.md").read_text()
 # a word of each kind of condition, as its row has it
 ROWS = {"healthy": "`healthy`", "runs": "runs on", "frozen": "is frozen on", "disk": "is STATE on", "mark": "`yielded`",
         "moves": "moves from", "decides": "decides", "sees": "sees", "says": "says", "resets": "resets",
@@ -49,9 +51,20 @@ def test_testing_page_describes_every_condition_of_the_scenario_language() -> No
     assert not [kind for kind, words in ROWS.items() if words not in rows]
 
 
-def test_judges_the_testing_page_and_the_manual_have_the_same_exceptions() -> None:
-    code = "".join(path.read_text() for path in Path(__file__).with_name("sim").glob("*.py"))
-    rows = [row.split("|") for row in TEXT.partition("| exception |")[2].partition("\n\n")[0].splitlines()[2:]]
-    assert {row[1].strip() for row in rows} == set(re.findall(r'Exception "([a-z ]+)"', code))
-    quotes = [re.fullmatch(r" \[(.+)\]\(\.\./(\S+)\) ", row[3]).groups() for row in rows if row[3].strip()]
-    assert not [words for words, page in quotes if words not in (Path(__file__).parents[2] / "docs" / page).read_text()]
+def exceptions() -> list[list[str]]:
+    rows = TEXT.partition("| exception |")[2].partition("\n\n")[0].splitlines()[2:]
+    return [row.strip("| ").split(" | ") for row in rows]
+
+
+def test_each_exception_that_a_judge_marks_has_a_row_of_its_own() -> None:
+    marks = [(name, path.name) for path in Path(__file__).with_name("sim").glob("*.py")
+             for name in re.findall(r'Exception "([a-z ]+)"', path.read_text())]
+    assert Counter((name, file) for name, file, *_ in exceptions()) == Counter(marks)
+
+
+def test_each_exception_refers_to_a_section_of_the_manual_or_to_a_known_defect() -> None:
+    """tests/lint/test_documents.py checks that the sections exist."""
+    keys = re.findall(r"^\| (`[a-z0-9-]+`) \|", (PAGES / "known-defects.md").read_text(), re.M)
+    assert len(keys) == len(set(keys))
+    for name, _file, _accepted, source, _reason in exceptions():
+        assert source in keys or re.fullmatch(r"\[.+\]\(\.\./[a-z-]+\.md#[a-z-]+\)", source), name

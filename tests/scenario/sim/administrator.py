@@ -70,7 +70,7 @@ class Administrator:
         if not ways:
             return self._stuck("nothing names a next step")
         lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
-        has_hung = any(hang.spans for hang in self.world.truth.disk_hangs.values())  # Exception "hung promotion"
+        has_hung = any(map(self.world.truth.has_hung, self.world.machines))
         must_choose = has_hung and any(DISPUTE in way.text for way in (*self.taken, *ways))
         must_choose |= self.has_forced  # Exception "chosen split": the peer's return may need a second choice
         if len(self.taken) >= STEPS + lacks_memory + self.has_shut_down + CHOICE * must_choose:
@@ -87,7 +87,7 @@ class Administrator:
         self.has_shut_down |= was_leaving and not machine.on  # Exception "shutdown"
         if wrong := next(iter(world.judge.found), "") or self._broken_limit(way, began):
             return self._stuck(wrong, is_unsafe=True)
-        has_split = world.judge.excused and all(map(is_awake, world.machines.values()))  # Exception "chosen split"
+        has_split = world.judge.excused and all(map(is_awake, world.machines.values()))  # deadlines.py excuses it
         if is_served(world, self.vm) or has_split:
             return None
         ways = self._possible(advice.offered(output, way.node, self.vm))

@@ -29,7 +29,7 @@ class Messages:
                 self.open.pop((message.node, key), None)
         names, has_recovered, _ = message.text.partition(" recovered")
         for vm in self.world.mirrors:
-            is_out = self.world.now - self.world.judge.last[vm] > HANG_KNOWN  # Exception "news"
+            is_out = self.world.now - self.world.judge.last[vm] > HANG_KNOWN
             is_called_well = has_recovered and vm in names and not self._is_reported_slow(message.node, vm)
             if is_called_well and is_out and self.world.service.outage(vm) > HANG_KNOWN:
                 self.world.violated(f"{message.node} reports {vm} as recovered, though it is out: {message.subject}")

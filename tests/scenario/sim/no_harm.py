@@ -132,7 +132,6 @@ class NoHarm:
         return not machine.on or silent.seconds(PASSING) >= machine.config.deadtime - 2 * machine.config.interval
 
     def _has_just_booted(self, node: str) -> bool:
-        # Exception "news"
         machine = self.world.machines[node]
         return machine.now - machine.began < KNOWN
 
@@ -163,7 +162,7 @@ class NoHarm:
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
-            hopeless |= truth.cannot_start[machine.peer, vm].lately  # Exception "news"
+            hopeless |= truth.cannot_start[machine.peer, vm].lately
             hopeless |= machine.run.full or guest.side.peer.broken
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""

@@ -67,7 +67,6 @@ class Service:
         self.asked, self.green = world.now, green
 
     def _hang_is_new(self, vm: str) -> bool:
-        # Exception "news"
         truth = self.world.truth
         watched = [min(truth.disk_hangs[node].lasted, truth.beats[node].lasted) for node in self.world.machines]
         watched += [truth.qemu_hangs[node, vm].lasted for node in self.world.machines]

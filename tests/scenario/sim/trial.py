@@ -351,8 +351,8 @@ def _has_healed(world: World) -> bool:
 
 
 def _choose_the_copy_that_ran(world: World) -> bool:
-    """Exception "hung promotion": a person discards the copy that has refused its resync. No write may be lost."""
-    hung = [machine for node, machine in world.machines.items() if world.truth.disk_hangs[node].spans]
+    """A person discards the copy that has refused its resync. No write may be lost."""
+    hung = [machine for node, machine in world.machines.items() if world.truth.has_hung(node)]
     refused = [(machine, vm) for machine in hung for vm, mirror in world.mirrors.items()
                if machine.var.peek(f"ahead/{vm}") is not None
                and (drbd := mirror.sides[machine.name].drbd()) and drbd.disk == "Outdated"]

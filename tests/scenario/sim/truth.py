@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
     from tests.scenario.sim.world import World
 
+# Exception "news"
 KNOWN = 6.0  # seconds after which both nodes know of a change: a deadtime, a heartbeat, and a command's start
+# Exception "news"
 HANG_KNOWN = 50.0  # seconds after which they know of a hang
 STALLED = 4.0  # seconds more after a command has stalled
 
@@ -115,7 +117,11 @@ class Truth:
         """A guest's writes wait for a slow disk on either node, so that is no reason to keep it away."""
         # Exception "slow disk"
         hangs = any(side.backing.hangs for side in self.world.machines[node].sides())
-        return hangs and self.disk_hangs[node].lasted > HANG_KNOWN  # Exception "news"
+        return hangs and self.disk_hangs[node].lasted > HANG_KNOWN
+
+    def has_hung(self, node: str) -> bool:
+        """Exception "hung promotion": after a failover onto its disk, a person may have to choose a copy."""
+        return bool(self.disk_hangs[node].spans)
 
     def disturbed(self) -> None:
         self.last_fault = self.world.clock.now

@@ -60,7 +60,7 @@ scenarios-page: deps-test ## list all scenarios in build/scenarios.md
 mutants: deps-test    ## remove each safety rule in turn, and check that a test fails
 	$(PYTEST) tests/scenario/test_mutants.py
 
-golden: deps-test     ## rewrite the scenarios' timelines and docs/failures.md; read the diff before you commit
+golden: deps-test     ## rewrite the scenarios' timelines and docs/dev/failures.md; read the diff before you commit
 	$(module) tests.scenario.golden
 	$(module) tests.scenario.failures
 

@@ -50,7 +50,7 @@ kisscluster:
     kisscluster_ping: 192.0.2.1
     # The package file, here next to the inventory. If empty, the nodes' package sources are used.
     kisscluster_deb: "{{ inventory_dir }}/kisscluster.deb"
-    # Instead of that file: an apt repository and its public key. See docs/repository.md.
+    # Instead of that file: an apt repository and its public key. See docs/install-by-hand.md.
     # kisscluster_repository: http://apt.example.org/kisscluster
     # kisscluster_repository_key: "{{ inventory_dir }}/kisscluster.asc"
 

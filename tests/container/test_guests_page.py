@@ -1,4 +1,4 @@
-"""The commands of docs/guests.md and docs/export.md, typed on the container pair."""
+"""The commands of docs/guests.md and the export of docs/import.md, typed on the container pair."""
 
 from __future__ import annotations
 

@@ -15,12 +15,12 @@ import pytest
 from tests.container.conftest import ready
 from tests.container.definitions import DEFAULTS, DEFINITIONS
 from tests.container.preparation import NOT_IN_CONTAINERS, set_up_ssh
-from tests.lab import build, container_root, manual_steps, setup
+from tests.lab import container_root, manual_steps, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS
 
-PAGE = (build.CHECKOUT / "docs/weekend.md").read_text()
+PAGE = manual_steps.section("vmware", "Two ESXi hosts in a weekend")
 INSTALL, MOVE, CHECK, INSTALL_AGAIN, MIRROR = manual_steps.steps(PAGE)
 LINE = "node2 is not installed yet: nothing is mirrored"
 HOOK = '#!/bin/sh\necho "$*" >> /var/tmp/alarms\n'

@@ -13,7 +13,7 @@ import pytest
 from kisscluster import VERSION
 from tests.container.checks import assert_no_write_lost, assert_ran_at_home
 from tests.container.conftest import make_healthy, ready
-from tests.lab import build, manual_steps, migration, package
+from tests.lab import manual_steps, migration, package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
@@ -168,7 +168,7 @@ def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_r
     type_line(pair, "node1", UPGRADE)
     type_line(pair, "node2", UPGRADE)
     pair.wait(lambda: ready(pair), PATIENCE, "kc-status lists no problem")
-    (step,) = manual_steps.steps((build.CHECKOUT / "docs/remove.md").read_text())
+    (step,) = manual_steps.steps(manual_steps.section("install-by-hand", "Remove KISScluster"))
     for line in step.lines:
         type_line(pair, "node1", line)
     pair.run("node1", "cd /etc/kisscluster && test ! -e secret && test -e vm/web1.conf")

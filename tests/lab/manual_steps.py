@@ -41,6 +41,8 @@ def recipes(way: str) -> dict[str, list[Step]]:
     out = {}
     for section in re.split(r"^## ", page, flags=re.M)[1:]:
         heading, _, text = section.partition("\n")
+        if "\n**With Ansible" not in text:  # it has only one way
+            continue
         parts = dict(re.findall(r"^\*\*(With Ansible|By hand|Both ways end)\b(.*?)(?=^\*\*|\Z)", text, re.M | re.S))
         before = text.partition("\n**With Ansible")[0]
         out[heading] = steps(before + "\n") + steps(parts[way]) + steps(parts.get("Both ways end", ""))
@@ -48,10 +50,11 @@ def recipes(way: str) -> dict[str, list[Step]]:
 
 
 def section(page: str, heading: str) -> str:
-    """The text below a heading of docs/PAGE.md."""
+    """The text below a heading of docs/PAGE.md, with its subsections."""
     text = (build.CHECKOUT / f"docs/{page}.md").read_text()
-    assert f"\n## {heading}\n" in text, f"{page}.md has no section {heading}"
-    return text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    found = re.search(rf"\n(##+) {re.escape(heading)}\n", text)
+    assert found, f"{page}.md has no section {heading}"
+    return re.split(rf"\n#{{2,{len(found[1])}}} ", text[found.end() :])[0]
 
 
 BY_HAND, WITH_ANSIBLE = recipes("By hand"), recipes("With Ansible")

@@ -1,4 +1,4 @@
-"""An apt repository as docs/repository.md describes it: its publisher, and a web server on the laboratory's switch."""
+"""An apt repository as docs/install-by-hand.md describes it: its publisher, and a web server on the switch."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.lint.project import PAGES, ROOT, section, text
 
 # These pages describe the inside, and name commands with parts of their arguments
-INSIDE = "data-safety demo drbd failures how-it-works performance".split()
+INSIDE = "demo drbd how-it-works performance".split()
 PROSE = ["README.md", "ansible/README.md"]
 PROSE += sorted(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md") if page.stem not in INSIDE)
 SCRIPT = re.compile(r"^```sh\n(#!.*?)^```", re.M | re.S)

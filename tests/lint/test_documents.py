@@ -56,7 +56,7 @@ def test_links_in_the_manual_lead_to_existing_files_and_headings(document: str) 
     assert not dead_links(ROOT / document)
 
 
-@pytest.mark.parametrize("document", ["docs/dev/code.md", "docs/data-safety.md"])
+@pytest.mark.parametrize("document", ["docs/dev/code.md", "docs/dev/data-safety.md"])
 def test_documented_functions_exist(document: str) -> None:
     """`cluster/decide/safety_rules.may_give_up`: the module has it."""
     found = re.findall(r"`((?:\w+/)+\w+)\.(?!py`)(\w+)`", text(document))
@@ -68,7 +68,7 @@ def test_documented_functions_exist(document: str) -> None:
 
 
 def test_every_safety_rule_in_the_manual_names_a_function() -> None:
-    rules = re.findall(r"^### ([^\n]*)(.*?)(?=^##)", text("docs/data-safety.md"), re.M | re.S)
+    rules = re.findall(r"^### ([^\n]*)(.*?)(?=^##)", text("docs/dev/data-safety.md"), re.M | re.S)
     assert len(rules) > 10
     assert not [title for title, rule in rules if not re.search(r"`(?:\w+/)+\w+\.\w+`", rule)]
 

@@ -1,4 +1,4 @@
-"""Generate pages from the scenario files: docs/failures.md, or with --all build/scenarios.md."""
+"""Generate pages from the scenario files: docs/dev/failures.md, or with --all build/scenarios.md."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.scenario.language import WORLDS, Mistake, Scenario, load_all
 
-FAILURES_PAGE = Path(__file__).parents[2] / "docs/failures.md"
+FAILURES_PAGE = Path(__file__).parents[2] / "docs/dev/failures.md"
 SCENARIOS_PAGE = Path(__file__).parents[2] / "build/scenarios.md"
 SECTIONS = {  # heading: introduction, if the heading needs one
     "Power": "",
@@ -40,46 +40,10 @@ settings, such as `failback_after` or `stop_timeout`. [performance.md](../docs/p
 **You decide** marks cases in which the pair waits for you to act. kc-status prints the remedy.
 A node that **resets itself** does a hard reboot, because nothing else ends a guest whose disk is frozen or hangs.
 """
-SUMMARY = {
-    "a node loses power, panics or hangs":
-        "its guests begin to boot on the peer after about `deadtime` (3 s), if [the ping address answers]"
-        "(networks.md#the-ping-address). The peer's own guests cannot write until then",
-    "a node's guests fail over twice in a week, or the node is reset for its disk":
-        "they stay on the peer until you type `kc-standby off` on that node",
-    "a node loses its LAN":
-        "its guests are unreachable until they have migrated to the peer. That begins after about 3 s, "
-        "if the peer's LAN has been up for `settle` (30 s). [A large guest](migration.md) is restarted there instead",
-    "the storage link fails": "guests stay where they are; writes freeze for about two seconds",
-    "a firewall, a lost address or a wrong route separates the nodes":
-        "guests stay where they are; kc-status names the affected network",
-    "the switch or the ping address fails": "guests stay where they are; no failover is possible until it is back",
-    "a node loses all networks":
-        "its guests freeze there and boot on the peer; the node resets itself when it hears the peer again",
-    "a node wakes from a long hang": "its guests already run on the peer, so it resets itself; no write is lost",
-    "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm if that continues",
-    "a guest's QEMU crashes":
-        "the guest boots again, unless it has been started 3 times in 10 minutes; then it stays down, with an alarm",
-    "a disk fails": "its guests use the peer's copy over the network, and migrate there",
-    "a disk hangs under a running guest":
-        "kc-status reports it after 30 s. If [the peer is ready](data-safety.md#a-hung-node-waits-for-its-peer), "
-        "the node resets itself after two minutes (`hang_timeout`), and its guests boot on the peer. That takes up to "
-        "four minutes while guests on other disks migrate. A software RAID first gets ten minutes to drop the disk",
-    "the power fails, and there is [a UPS](power.md)":
-        "guests run until the last battery is low, are then shut down, and boot when the power is back",
-    "you reboot or power off a node": "its guests migrate to the peer first, for [up to 25 minutes](migration.md)",
-    "a disk appears late in a boot":
-        "the node attaches it then. Its guests run on the peer meanwhile; if both nodes have booted, they wait",
-    "both nodes lose power, and one returns":
-        "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",
-}
 SHORT = f"""\
 # What fails, and what happens then
 
-{{table}}
-
-The times apply without [fencing](fencing.md). kc-status shows each problem ([trouble.md](trouble.md)), and kc-notify
-reports those that last or keep returning ([monitoring.md](monitoring.md)).
-
+[The manual](../docs/how-it-works.md#what-happens-at-each-fault) sums up the main faults.
 The tables below are generated from {{listed}} scenarios. CI plays them in a simulator, and `make worlds` on the
 kernel's DRBD. In the source tree, `make scenarios-page` lists all {{count}} scenarios.
 
@@ -105,13 +69,11 @@ def whole(scenarios: list[Scenario]) -> str:
 
 
 def short(scenarios: list[Scenario]) -> str:
-    """The page for administrators."""
+    """The page with the listed scenarios."""
     plain = [one for one in scenarios if "listed" in one.header]
     groups = {group: of_group(group, plain) for group in SECTIONS}
-    lines = (f"| {fault} | {end} |" for fault, end in SUMMARY.items())
-    table = "\n".join(["| fault | what happens |", "|---|---|", *lines])
-    head = SHORT.format(count=len(scenarios), listed=len(plain), table=table)
-    return page(head, {group: own for group, own in groups.items() if own}, False).replace("../docs/", "")
+    head = SHORT.format(count=len(scenarios), listed=len(plain))
+    return page(head, {group: own for group, own in groups.items() if own}, False).replace("../docs/", "../")
 
 
 def of_group(group: str, scenarios: list[Scenario]) -> list[Scenario]:

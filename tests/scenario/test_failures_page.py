@@ -1,4 +1,4 @@
-"""The pages generated from the scenario files are complete, and docs/failures.md is up to date."""
+"""The pages generated from the scenario files are complete, and docs/dev/failures.md is up to date."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from tests.scenario import real
 from tests.scenario.failures import FAILURES_PAGE, SECTIONS, short, whole
 from tests.scenario.language import Mistake, load_all
 
+LIMITS = FAILURES_PAGE.parents[1] / "limits.md"
+
 
 def test_the_failures_page_matches_the_scenarios() -> None:
     assert FAILURES_PAGE.read_text() == short(load_all()), "make golden"
@@ -20,7 +22,7 @@ def test_the_failures_page_matches_the_scenarios() -> None:
 def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> None:
     marks = {case.id: case.marks[0].name for case in real.marked()}
     rows = re.findall(r"(?m)^\| (.+?) \| (?:a model|the kernel).* \| (?:\d+ of )?(\d+) \|",
-                      FAILURES_PAGE.with_name("limits.md").read_text())
+                      LIMITS.read_text())
     played = Counter(marks.values())
     assert [(target.partition(",")[0], int(count)) for target, count in rows] == [
         ("at every change", len(load_all("simulator"))), ("at every change", played["long"]),
@@ -31,7 +33,7 @@ def test_manual_counts_the_scenarios_that_each_target_plays_on_the_kernel() -> N
 
 def test_manual_counts_the_scenarios_that_never_run_on_the_kernel() -> None:
     count = sum("virtual" not in scenario.worlds for scenario in load_all())
-    assert f"Of the scenarios, {count} run only in the simulator" in FAILURES_PAGE.with_name("limits.md").read_text()
+    assert f"Of the scenarios, {count} run only in the simulator" in LIMITS.read_text()
 
 
 def test_the_failures_page_has_fewer_than_5000_words() -> None:

@@ -15,7 +15,7 @@ from tests.scenario.mutants.find import inside
 from tests.scenario.sim.forks import apart
 
 LATE = 600  # seconds, for a slow and busy machine
-SAFETY = ROOT / "docs/data-safety.md"
+SAFETY = ROOT / "docs/dev/data-safety.md"
 ON_THE_KERNEL = (
     "A cut resync begins anew",  # tests/virtual/test_power_cuts.py plants its bug
     "A copy fails as a whole",  # the simulator has no volumes: see virtual/test_unequal_volumes.py

@@ -80,7 +80,7 @@ with tempfile.TemporaryFile(dir="/var/tmp") as file:
 
 
 def test_backup_through_the_page_cache_leaves_an_idle_guest_in_memory():
-    """With Debian 13's defaults, and with the older way to reclaim pages and the advice of docs/busy-guests.md."""
+    """With Debian 13's defaults, and with the older way to reclaim pages and the advice of docs/guests.md."""
     script = """fallocate -l 300M /swap; chmod 600 /swap; mkswap -q /swap; swapon /swap
                 python3 guest; echo n > /sys/kernel/mm/lru_gen/enabled; sysctl vm.swappiness=0; python3 guest"""
     lines = counted_machine.run(script, {"guest": IDLE_GUEST, "backup": BACKUP}, package.deb(), memory="600M")

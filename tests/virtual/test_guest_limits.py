@@ -1,4 +1,4 @@
-"""The recipe of docs/busy-guests.md, on the kernel's DRBD."""
+"""The recipe of docs/guests.md, "Limit a guest", on the kernel's DRBD."""
 
 import re
 import time
@@ -8,7 +8,7 @@ import pytest
 from kisscluster.base.config import HUNG_AFTER
 from tests.lab import manual_steps, package, setup, virtual
 
-LIMIT, LIFT = manual_steps.steps(manual_steps.section("busy-guests", "Limit a guest"))
+LIMIT, LIFT = manual_steps.steps(manual_steps.section("guests", "Limit a guest"))
 IN_CGROUP = 'cd "/sys/fs/cgroup$(systemctl show -P ControlGroup kc-vm@web1)"'
 RATE, SECONDS = 100_000, int(1.5 * HUNG_AFTER)  # bytes a second, and how long the writer should need
 # It writes behind the guest's counter. Each of its 64 open requests waits for over six seconds.

@@ -92,7 +92,7 @@ def playbook_accepts_its_own_volume_group(pair, desk):
 
 def guests_move_to_a_raid(pair, desk):
     members = " ".join(f"/dev/disk/by-id/virtio-{name}" for name in MEMBERS)
-    (recipe,) = steps(section("move-disks", "Move the volumes"))
+    (recipe,) = steps(section("replace", "Move the volumes"))
     script = recipe.script.replace("/dev/disk/by-id/OLD_DISK", LUKS).replace("/dev/disk/by-id/NEW_DISK", RAID)
     places, boots = {vm: pair.dots(vm).last().node for vm in VMS}, [pair.boots(node) for node in NODES]
     for vm, node in places.items():
@@ -111,7 +111,7 @@ def guests_move_to_a_raid(pair, desk):
         assert "OK" in checks and "CRITICAL" not in checks
     assert all(marked(pair, node, vm) for vm, node in places.items()) and boots == list(map(pair.boots, NODES))
     desk.type(f"sed -i s,{LUKS},{RAID}, pair.yml")
-    desk.type(steps(section("move-disks", "Update the inventory"))[0].script)
+    desk.type(steps(section("replace", "Update the inventory"))[0].script)
 
 
 def disks_are_plugged_in_a_minute_late(pair, desk):

@@ -100,6 +100,6 @@ def absent_volumes(text: str) -> list[int]:
 
 
 def is_bad_size(size: int) -> bool:
-    """`size`: the bytes of a DRBD device. See docs/drbd.md, "A size to avoid"."""
+    """`size`: the bytes of a DRBD device. See docs/dev/drbd.md, "A size to avoid"."""
     blocks = -(-size // 4096)
     return blocks > 0 and blocks % 64 == 0

@@ -33,8 +33,8 @@ class Run:
     LINKS = RunFile("links").by("exchange_facts")
     WORKS_WITH = RunFile("works_with").by("kc_heartbeat")  # a digest of what it read at its start
     DRBD = RunFolder("drbd").by("exchange_facts")
-    EVEN = RunFolder("even").by("exchange_facts")  # a marker: see docs/data-safety.md
-    YIELDS = RunFolder("yields").by("exchange_facts")  # a marker: see docs/data-safety.md
+    EVEN = RunFolder("even").by("exchange_facts")  # a marker: see docs/dev/data-safety.md
+    YIELDS = RunFolder("yields").by("exchange_facts")  # a marker: see docs/dev/data-safety.md
     HUNG = RunFolder("hung").by("exchange_facts")  # the guests whose disks hang
     NO_RESET = RunFile("noreset").by("exchange_facts")  # why this node does not reset itself for a hung disk
     SLOW = RunFile("slow").by("exchange_facts")  # the disks that are slow
@@ -73,10 +73,10 @@ class Run:
     PLAN = RunFile("plan").by("kc_failover")  # its last actions
     BEGUN = RunFolder("begun").by("kc_failover")  # the uptime at which a guest's start was queued
     TURN = RunFile("turn").by("kc_failover")  # a guest waits for its turn to start
-    CLAIM = RunFolder("claim").by("markers")  # asks the peer to yield the disk: see docs/data-safety.md
+    CLAIM = RunFolder("claim").by("markers")  # asks the peer to yield the disk: see docs/dev/data-safety.md
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
     MISSING_DISK = RunFolder("local/missing").by("missing_disk")  # a disk has not appeared since the boot, or is stale
-    UNMET = RunFolder("local/unmet").by("kc_adjust")  # a marker: see docs/data-safety.md
+    UNMET = RunFolder("local/unmet").by("kc_adjust")  # a marker: see docs/dev/data-safety.md
     UNSTARTED = RunFolder("unstarted").by("periodic")  # the start is queued, and has had no effect yet
 
     # Fencing

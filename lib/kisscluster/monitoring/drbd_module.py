@@ -25,7 +25,7 @@ def installed() -> list[str]:
 
 
 def unfit() -> Finding:
-    """Why DRBD cannot serve guests. Check this first: drbdadm then rejects correct files (docs/drbd.md, "Tools")."""
+    """Why DRBD cannot serve guests. Check this first: drbdadm then rejects valid files (docs/dev/drbd.md, "Tools")."""
     version, release = kernel.drbd_version(), os.uname().release
     if not (found := unfit_drbd(version)):
         return Finding()

@@ -109,7 +109,7 @@ def test_backup_error_blames_a_slow_disk_and_not_a_full_one_if_the_scratch_folde
 @pytest.mark.parametrize(("verb", "span", "share"), [("write", 512, 0.4), ("read", 512, 0.7), ("write", 16, 0.7)])
 def test_guest_keeps_its_share_of_the_disk_during_a_backup(
         node: FakeNode, target: Path, verb: str, span: int, share: float) -> None:
-    """The figures of docs/performance.md. The first write to a block also costs a read, which halves its speed."""
+    """The figures of docs/dev/benchmarks.md. The first write to a block also costs a read, which halves its speed."""
     with busy(node, verb, span * MIB, 512 * MIB) as guest:
         since = guest.done()
         until(lambda: time.monotonic() > since[1] + 10)

@@ -194,4 +194,4 @@ def test_changed_pool_gives_one_warning_with_the_recipe(pair, mail):
     done = pair.run()
     (warning,) = done.notes
     assert not done.rounds and warning.startswith("defaults.yml: key pool, value 'vg1': existing disks stay in vg0")
-    assert warning.endswith("/move-disks.md")
+    assert warning.endswith("/replace.md")

@@ -1,16 +1,16 @@
-"""The commands and the table of docs/export.md."""
+"""The commands and the table of docs/import.md, "Export a guest"."""
 
 import re
 
-from tests.lab.build import CHECKOUT as ROOT
+from tests.lab import manual_steps
 
-PAGE = (ROOT / "docs/export.md").read_text()
+PAGE = manual_steps.section("import", "Export a guest")
 ROWS = [("disk: scsi", "", ""), *re.findall(r"^\| `(\w+: \w+)` \| (.*) \| (.*) \|$", PAGE, re.M)]
 
 
 def page_commands(section: str) -> str:
     """The commands in that section."""
-    return "\n".join(re.findall(r"^ {4}(.*)", PAGE.split(f"## {section}\n")[1].split("\n## ")[0], re.M))
+    return "\n".join(re.findall(r"^ {4}(.*)", manual_steps.section("import", section), re.M))
 
 
 def apply_change(commands: str, change: str) -> str:

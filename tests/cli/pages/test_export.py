@@ -1,4 +1,4 @@
-"""A guest exported to Proxmox by docs/export.md keeps its settings: kc-import reads them back."""
+"""A guest exported to Proxmox by docs/import.md keeps its settings: kc-import reads them back."""
 
 import subprocess
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The commands of docs/one-file.md for each kind of store, with the real guestfish."""
+"""The commands of docs/disaster.md, "Restore one file", for each kind of store, with the real guestfish."""
 
 import re
 import subprocess
@@ -11,7 +11,7 @@ import pytest
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import HALT, MIB, Guest
 from tests.cli.stores import Site
-from tests.lab.build import CHECKOUT
+from tests.lab import manual_steps
 
 # guestfish boots a kernel, which takes a minute without KVM
 pytestmark = [pytest.mark.hours, pytest.mark.needs("root", "guestfish")]
@@ -36,7 +36,7 @@ def test_documented_commands_restore_one_file_from_a_folder_ssh_or_restic_backup
     with closing(Site(node, kind, LinuxDisk)) as site:
         site.back_up()
     [name] = site.listed()
-    section = (CHECKOUT / "docs/one-file.md").read_text().partition(f"## From {heading}\n")[2].partition("\n## ")[0]
+    section = manual_steps.section("disaster", f"From {heading}")
     lines = "\n".join(re.findall(r"^ {4}(.*)", section, re.M))
     ours = {"mail_2026-12-21_020000": name.partition(".")[0], "6c986bae": name.partition(".")[2], "mail.": "web1.",
             "/srv/backup": site.folder, "sftp:restic@nas:pair": site.folder, "/etc/kisscluster": node.etc}

@@ -1,4 +1,4 @@
-"""The stand-in's rules, each against what the real kernel did (docs/drbd.md)."""
+"""The stand-in's rules, each against what the real kernel did (docs/dev/drbd.md)."""
 
 from __future__ import annotations
 

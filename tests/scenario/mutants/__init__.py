@@ -1,4 +1,4 @@
-"""Deliberate bugs: most remove one rule of docs/data-safety.md. A test must find each.
+"""Deliberate bugs: most remove one rule of docs/dev/data-safety.md. A test must find each.
 
     python3 -m tests.scenario.mutants.find NAME     search until it is found, and keep the shortest scenario
 """
@@ -128,7 +128,7 @@ def as_if_good(vm: Any) -> Any:
 NO = answers(lambda right, *_: False)
 HOME = hears(lambda kind, node, vm: (kind, node, vm._replace(me=vm.me._replace(drbd=None, ahead=False), peer=Copy())))
 
-# The rules of docs/data-safety.md, by the numbers of the mutants that lack them; other numbers are other planted bugs
+# The rules of docs/dev/data-safety.md, by the numbers of the mutants that lack them; other numbers are other planted bugs
 RULES = {
     1: "One line", 2: "New facts only", 3: "Hold without quorum", 4: "Lost is not gone", 5: "The good copy first",
     6: "Give up only what the other can take", 7: "Even by both reports", 8: "Even by both reports",

@@ -32,7 +32,7 @@ GARBAGE = -1  # the content of a copy that is half overwritten
 class Pace:
     """How long things take, in seconds; a search draws them."""
 
-    notice: tuple[float, float] = (1.6, 1.6)  # until a kernel notices that its peer is gone (docs/drbd.md, "Detection")
+    notice: tuple[float, float] = (1.6, 1.6)  # until a kernel misses its peer (docs/dev/drbd.md, "Detection")
     seek: tuple[float, float] = (0.5, 0.5)
     resync: float = 1.0
     message: float = 0.0005

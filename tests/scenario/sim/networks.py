@@ -11,7 +11,7 @@ from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim.clock import Clock
 
 LATENCY = 0.0003  # seconds
-DRBD_PATIENCE = 0.5  # seconds that DRBD waits for the answer to its ping (ping-timeout, docs/drbd.md, "Detection")
+DRBD_PATIENCE = 0.5  # seconds that DRBD waits for the answer to its ping (ping-timeout, docs/dev/drbd.md, "Detection")
 
 
 @dataclass

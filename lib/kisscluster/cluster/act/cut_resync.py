@@ -1,4 +1,4 @@
-"""A resync begins anew if its target has lost power (docs/data-safety.md, "A cut resync begins anew")."""
+"""A resync begins anew if its target has lost power (docs/dev/data-safety.md, "A cut resync begins anew")."""
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit

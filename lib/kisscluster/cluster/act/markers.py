@@ -1,4 +1,4 @@
-"""The markers that protect the data: `ahead`, `takeover`, and the claim for a disk (docs/data-safety.md)."""
+"""The markers that protect the data: `ahead`, `takeover`, and the claim for a disk (docs/dev/data-safety.md)."""
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm

@@ -1,4 +1,4 @@
-"""A resource stays down until all its disks exist (docs/data-safety.md, "A late disk")."""
+"""A resource stays down until all its disks exist (docs/dev/data-safety.md, "A late disk")."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""No copy is attached from a software RAID that has gone back (docs/data-safety.md, "A late disk")."""
+"""No copy is attached from a software RAID that has gone back (docs/dev/data-safety.md, "A late disk")."""
 
 from contextlib import suppress
 

@@ -13,7 +13,7 @@ from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.promote import Promotion, Verdict, verdict
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
-RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (docs/drbd.md, "Detection")
+RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (docs/dev/drbd.md, "Detection")
 RETRY_DELAY_AWAY = 0.7  # longer away from home, or two nodes could refuse each other forever ("Not in step")
 VERDICT_EXITS = {Promotion.REFUSE: Exit.NO, Promotion.STALE_COPY: Exit.UNSAFE}
 DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN: Exit.AGAIN, Exit.TIMEOUT: Exit.TIMEOUT}

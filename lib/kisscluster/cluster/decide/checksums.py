@@ -1,4 +1,4 @@
-"""DRBD's checksums for resyncs. Nodes that disagree on them do not connect (docs/drbd.md, "Checksums")."""
+"""DRBD's checksums for resyncs. Nodes that disagree on them do not connect (docs/dev/drbd.md, "Checksums")."""
 
 import re
 

@@ -3,7 +3,7 @@
 from functools import lru_cache
 from typing import NamedTuple
 
-# In the kernel's order (docs/drbd.md, "/proc/drbd"). Connected and all later states have a connection.
+# In the kernel's order (docs/dev/drbd.md, "/proc/drbd"). Connected and all later states have a connection.
 CONNECTIONS = (
     "Unconfigured StandAlone Disconnecting Unconnected Timeout BrokenPipe NetworkFailure ProtocolError TearDown "
     "WFConnection WFReportParams Connected StartingSyncS StartingSyncT WFBitMapS WFBitMapT WFSyncUUID "

@@ -1,4 +1,4 @@
-"""When a node whose disk hangs resets itself (docs/data-safety.md, "A hung node leaves only good copies behind").
+"""When a node whose disk hangs resets itself (docs/dev/data-safety.md, "A hung node leaves only good copies behind").
 
 The reset permits no write. The peer sees a dead node, and takes over by the usual rules.
 """

@@ -1,4 +1,4 @@
-"""Decide where guests belong: the first row that fits of the table in docs/how-it-works.md."""
+"""Decide where guests belong: the first row that fits of the table in docs/dev/decision.md."""
 
 from enum import StrEnum
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Which members of a software RAID have a copy's newest data (docs/data-safety.md, "A late disk")."""
+"""Which members of a software RAID have a copy's newest data (docs/dev/data-safety.md, "A late disk")."""
 
 from typing import NamedTuple
 

@@ -1,4 +1,4 @@
-"""When a node may give a guest up or continue alone, and where a guest belongs. See docs/data-safety.md."""
+"""When a node may give a guest up or continue alone, and where a guest belongs. See docs/dev/data-safety.md."""
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK

@@ -1,4 +1,4 @@
-"""The rules for the marker `unmet` (docs/data-safety.md, "Both copies are read after a boot")."""
+"""The rules for the marker `unmet` (docs/dev/data-safety.md, "Both copies are read after a boot")."""
 
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts

@@ -248,7 +248,7 @@ def _silent(node: NodeFacts) -> bool:
 
 
 def _peer_still_resyncs(node: NodeFacts, vm: VmFacts) -> bool:
-    """DRBD's target announces the end only once, and the source can miss it (docs/drbd.md, "Resync")."""
+    """DRBD's target announces the end only once, and the source can miss it (docs/dev/drbd.md, "Resync")."""
     is_source = vm.peer.drbd is not None and vm.peer.drbd.connection in ("SyncSource", "PausedSyncS")
     return node.alive and is_source and vm.drbd_age >= REPORT_DELAY
 

@@ -1,4 +1,4 @@
-"""The requests that DRBD has passed to this node's disks (docs/drbd.md, "A disk that hangs").
+"""The requests that DRBD has passed to this node's disks (docs/dev/drbd.md, "A disk that hangs").
 
 Only /proc, /sys and /dev are read, so this works while the system disk hangs.
 """

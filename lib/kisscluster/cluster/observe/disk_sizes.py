@@ -1,4 +1,4 @@
-"""Find the volumes whose size meets a bug of DRBD (docs/drbd.md, "A size to avoid")."""
+"""Find the volumes whose size meets a bug of DRBD (docs/dev/drbd.md, "A size to avoid")."""
 
 import os
 

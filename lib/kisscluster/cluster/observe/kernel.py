@@ -1,4 +1,4 @@
-"""Read the kernel's state: DRBD (docs/drbd.md, "/proc/drbd"), interfaces, free space, memory, processors."""
+"""Read the kernel's state: DRBD (docs/dev/drbd.md, "/proc/drbd"), interfaces, free space, memory, processors."""
 
 import os
 import re

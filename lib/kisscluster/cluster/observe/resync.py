@@ -14,7 +14,7 @@ CONNECTIONS = {
     **dict.fromkeys(("SyncSource", "SyncTarget"), RUNNING),
     **dict.fromkeys(("PausedSyncS", "PausedSyncT"), PAUSED),
 }
-# docs/drbd.md, "/proc/drbd"
+# docs/dev/drbd.md, "/proc/drbd"
 DEVICE = re.compile(r"^ *(\d+): cs:(\S+).*\n.* oos:(\d+)((?:\n\t.*)*)", re.M)
 TOTAL, SPEED = re.compile(r"sync'ed:.*/(\d+)\)([KM])"), re.compile(r"speed: ([\d,]+)")
 

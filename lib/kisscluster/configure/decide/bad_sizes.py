@@ -1,4 +1,4 @@
-"""An existing disk of a size that DRBD mishandles is enlarged, or refused (docs/drbd.md, "A size to avoid")."""
+"""An existing disk of a size that DRBD mishandles is enlarged, or refused (docs/dev/drbd.md, "A size to avoid")."""
 
 from collections.abc import Iterator
 

@@ -6,7 +6,7 @@ from kisscluster.base.definition_text import POOL
 from kisscluster.configure.decide.facts import Volume, pool_of
 from kisscluster.configure.decide.guest import Guest
 
-MOVE = "/usr/share/doc/kisscluster/move-disks.md"
+MOVE = "/usr/share/doc/kisscluster/replace.md"
 
 
 def of_guest(guest: Guest) -> Iterator[str]:

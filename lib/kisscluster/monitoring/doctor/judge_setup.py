@@ -118,7 +118,7 @@ def missing_speed_options(vms: list[Vm], facts: Setup) -> Iterator[str]:
         if f"common {option}" not in settings and any(f"resource {name} {option}" not in settings for name in names):
             yield (
                 f"DRBD's {option} is not set in /etc/drbd.d/global_common.conf, so {slow} are slow: run the playbook "
-                "install, or see /usr/share/doc/kisscluster/performance.md"
+                "install, or see /usr/share/doc/kisscluster/drbd.md"
             )
 
 

@@ -22,7 +22,7 @@ from tests.cli.situations import call_and_node
 
 HOUR, DAY = 3600, 86400
 GB = 10**9 // 4096 * 8  # sectors
-SPEED = 37 * 2**20 / 512  # sectors a second (docs/proof.md)
+SPEED = 37 * 2**20 / 512  # sectors a second (docs/dev/benchmarks.md, "Comparisons")
 TICK = HOUR  # kc-night looks more often, which only costs time here
 
 

@@ -1,4 +1,4 @@
-"""Every row of the decision's table (docs/how-it-works.md)."""
+"""Every row of the decision's table (docs/dev/decision.md)."""
 
 from __future__ import annotations
 

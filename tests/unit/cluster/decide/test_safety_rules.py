@@ -1,4 +1,4 @@
-"""Every rule of docs/data-safety.md has its counterexample here."""
+"""Every rule of docs/dev/data-safety.md has its counterexample here."""
 
 import pytest
 

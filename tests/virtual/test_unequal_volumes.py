@@ -87,9 +87,10 @@ within 20 node1 sees storage=up,starting=no
 
 
 def test_rebooted_peer_gets_the_frozen_write_to_a_later_volume(shared, play):
-    """Its DRBD connects before it can yield. The scenario's end compares all volumes."""
+    """Its DRBD connects before it can yield, and a damage is on record. The scenario's end compares all volumes."""
     write = "echo new | dd of=/dev/drbd/by-res/web1/2 bs=4k seek=9 conv=sync oflag=direct"
     pair = shared.take(any_config=True)
+    pair.write("node1", "/var/lib/kisscluster/past/compare/web1", f"{time.time():.0f} 1 block of 4 KiB differs\n")
     play(pair, f"""type node2 rm /etc/systemd/system/*.wants/kisscluster.target && sync
 ping address off
 type node1 setsid -f sh -c 'while ping -c1 -W0.2 10.0.0.2; do :; done; {write}' > /dev/null 2>&1

@@ -74,6 +74,7 @@ class Run:
     BEGUN = RunFolder("begun").by("kc_failover")  # the uptime at which a guest's start was queued
     TURN = RunFile("turn").by("kc_failover")  # a guest waits for its turn to start
     CLAIM = RunFolder("claim").by("markers")  # asks the peer to yield the disk: see docs/data-safety.md
+    FROZE = RunFolder("froze").by("kc_fence_peer reconnected")  # several volumes were frozen, and are not yet in sync
     PENDING = RunFolder("pending").by("markers kc_failover kc_promote")
     MISSING_DISK = RunFolder("local/missing").by("missing_disk")  # a disk has not appeared since the boot, or is stale
     UNMET = RunFolder("local/unmet").by("kc_adjust")  # a marker: see docs/data-safety.md

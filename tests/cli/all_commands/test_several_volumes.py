@@ -1,8 +1,6 @@
 """The commands keep a guest's volumes together. tests/virtual plays the same on the kernel."""
 
-import os
 import subprocess
-import time
 
 import pytest
 
@@ -191,6 +189,7 @@ def test_skipped_volume_of_a_partly_failed_copy_is_resynced_and_not_detached(nod
     (PRIMARY, "the same", ["disconnect web1", "connect web1"]),
     (PRIMARY, "1 block of 4 KiB differs", []),
     (FAILED, "1 block of 4 KiB differs", []),
+    (PRIMARY, "9 blocks of 4 KiB differ since the first comparison", []),
 ])
 def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node, first, result, calls):
     node.volume_states("web1", first, PRIMARY, oos=4)
@@ -199,14 +198,29 @@ def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node,
     assert changes(node) == calls
 
 
-@pytest.mark.parametrize(("age", "calls"), [(0, []), (3600, ["disconnect web1", "connect web1"])])
-def test_old_data_keep_no_skipped_volume_from_its_resync_once_their_comparison_is_over(node, age, calls):
+@pytest.mark.parametrize(("file", "text"), [
+    ("past/compare/web1", "1700000000 1 block of 4 KiB differs"),
+    ("past/compare/web1", "1700000000 9 blocks of 4 KiB differ since the first comparison"),
+    ("local/comparing", "web1"),
+])
+def test_comparison_keeps_no_volume_from_its_resync_after_a_freeze(node, file, text):
+    put((node.lib if file.startswith("past") else node.run) / file, text)
     node.volume_states("web1", PRIMARY, PRIMARY, oos=4)
-    put(node.lib / "past/compare/web1", "1700000000 9 blocks of 4 KiB differ since the first comparison")
-    put(place := node.lib / "past/compare.place/web1", "")
-    os.utime(place, (time.time() - age,) * 2)
+    node.call("kc-fence-peer", "web1")
+    assert changes(node) == ["disconnect web1", "connect web1"]
+
+
+def test_freeze_of_an_incomplete_copy_counts_until_the_copies_are_in_sync(node):
+    put(node.lib / "past/compare/web1", "1700000000 1 block of 4 KiB differs")
+    node.volume_states("web1", FAILED_FROZEN, FROZEN)
+    node.call("kc-fence-peer", "web1")
+    node.volume_states("web1", FAILED, PRIMARY, oos=4)
     node.call("kc-housekeeping")
-    assert changes(node) == calls
+    assert changes(node) == ["disconnect web1", "connect web1"]
+    for marked in (0, 4):  # in sync, and then a comparison finds a difference
+        node.volume_states("web1", PRIMARY, PRIMARY, oos=marked)
+        node.call("kc-housekeeping")
+        assert changes(node) == []
 
 
 @pytest.mark.parametrize(("busy", "woken"), [(0, "01"), (1, "1"), (2, "")])

@@ -4,7 +4,7 @@ from contextlib import nullcontext
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
-from kisscluster.base.state_names import LEFTOVERS, Lock, Past, Run, Var
+from kisscluster.base.state_names import Lock, Past, Run, Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel
@@ -14,12 +14,10 @@ RECENT = 120.0  # seconds since a change of DRBD's state; several ticks
 
 
 def _may_differ_by_comparison(local: LocalNode, name: str) -> bool:
-    """A comparison also marks blocks, but does not show which copy is right."""
-    result = (local.state.read(Var.PAST.folder(Past.COMPARE) / name) or "").partition(" ")[2]
-    differs = result[:1].isdecimal()
-    if result.endswith(LEFTOVERS):  # they can wait for months. The comparison's own end is no reconnect
-        age = local.state.age(Var.PAST.folder(Past.COMPARE_PLACE) / name)
-        differs = age is not None and age < 2 * RECENT
+    """A comparison also marks blocks, but does not show which copy is right. After a freeze, they may be writes."""
+    if local.run.has(Run.FROZE / name):
+        return False
+    differs = (local.state.read(Var.PAST.folder(Past.COMPARE) / name) or "").partition(" ")[2][:1].isdecimal()
     return differs or name in (local.run.read(Run.COMPARING), local.run.read(Run.COMPARING.peer))
 
 
@@ -48,6 +46,8 @@ def finish_reconnects(call: Call, local: LocalNode) -> None:
                 _finish(call, local, name)
             except Failure as failure:  # the next tick tries again
                 call.refuse(str(failure))
+        elif disk.even and lacking.get(name) == 0:
+            call.remove(local.run, Run.FROZE / name)
 
 
 def _finish(call: Call, local: LocalNode, name: str) -> None:

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+from contextlib import suppress
 
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command, error_text
@@ -44,6 +45,9 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
     """Read the facts once, and do what they call for."""
     node, before = facts_of(local, vm)
     code = fence_peer.answer(node, before, promoting)
+    if not promoting and before.has_several_volumes:
+        with suppress(OSError):  # a full /run must not keep the guest frozen
+            call.write(local.run, Run.FROZE / vm.name, "")
     if code == Step.RESET:
         call.syslog(f"{vm.name}: the peer continued without this node: resetting it")
         reset(call.runner, lambda: kernel.is_frozen(vm.name))

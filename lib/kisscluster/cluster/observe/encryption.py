@@ -8,7 +8,7 @@ import re
 
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.observe.kernel import text_of
+from kisscluster.cluster.observe.kernel import devices_below, text_of
 
 CRYPT = r"CRYPT-(?!INTEGRITY|VERITY|SUBDEV)"  # the UUID that cryptsetup gives a mapping; those three do not encrypt
 VOLUME = "kc_scratch"  # the logical volume of docs/encryption.md
@@ -18,17 +18,10 @@ def _block() -> State:
     return State(system_path("/sys/class/block"))
 
 
-def _below(device: str) -> list[str]:
-    """The devices that store its data. All are named as in sysfs, such as dm-3."""
-    if _block().has(f"{device}/partition"):
-        return [os.path.basename(os.path.dirname(os.path.realpath(_block().path(device))))]
-    return _block().names(f"{device}/slaves")
-
-
 def _is_encrypted(device: str) -> bool:
     if re.match(CRYPT, text_of(_block().path(f"{device}/dm/uuid"))):
         return True
-    below = _below(device)
+    below = devices_below(device)
     return bool(below) and all(map(_is_encrypted, below))
 
 
@@ -64,7 +57,7 @@ def is_protected(folder: str) -> bool:
 
 
 def _attached_disks() -> list[str]:
-    return [disk for device in _block().names(".") if device.startswith("drbd") for disk in _below(device)]
+    return [disk for device in _block().names(".") if device.startswith("drbd") for disk in devices_below(device)]
 
 
 def has_encrypted_guests() -> bool:

@@ -144,6 +144,14 @@ def _volumes_on(name: str, devices: set[str]) -> list[str]:
     return sorted(volume for volume in volumes if _device(volume) in devices)
 
 
+def devices_below(device: str) -> list[str]:
+    """The block devices that store its data. All are named as in sysfs, such as dm-3."""
+    block = State(system_path("/sys/class/block"))
+    if block.has(f"{device}/partition"):
+        return [os.path.basename(os.path.dirname(os.path.realpath(block.path(device))))]
+    return block.names(f"{device}/slaves")
+
+
 def is_verifying(minor: int) -> bool:
     return bool(re.search(rf"^ *{minor}: cs:Verify", text_of(proc_drbd()), re.M))
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.observe.kernel import text_of
+from kisscluster.cluster.observe.kernel import devices_below, text_of
 
 # A container only holds the disks of a mainboard's RAID, and is always inactive
 CONTAINER = r"external:(imsm|ddf)"
@@ -62,11 +62,9 @@ def members_below(devices: Iterable[str]) -> frozenset[str]:
 
 
 def _members_below(device: str) -> Iterator[str]:
-    folder = os.path.realpath(system_path(f"/sys/class/block/{device}"))
-    if os.path.exists(f"{folder}/partition"):
-        folder = os.path.dirname(folder)
-    for lower in State(folder).names("slaves"):
+    for lower in devices_below(device):
         yield from _members_below(lower)
+    folder = system_path(f"/sys/class/block/{device}")
     array = text_of(f"{folder}/md/uuid", ID_LENGTH)
     if array.strip("0"):  # Linux does not know the UUID of a mainboard's RAID
         members = (f"{folder}/md/{name}" for name in State(folder).names("md") if name.startswith("dev-"))

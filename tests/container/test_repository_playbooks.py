@@ -22,7 +22,7 @@ pytestmark = pytest.mark.hours
 
 NEWER = "99.0"
 SETTINGS = {
-    **yaml.safe_load("\n".join(page_lines("repository", "Install with Ansible"))), "kisscluster_deb": "",
+    **yaml.safe_load("\n".join(page_lines("install-by-hand", "Install with Ansible"))), "kisscluster_deb": "",
     **{f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")},
     "upgrade_reboot": "needed", "upgrade_return_seconds": 120,
 }

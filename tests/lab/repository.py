@@ -22,8 +22,8 @@ def page_lines(page: str, heading: str) -> list[str]:
     return re.findall(r"^ {4}(.+)", manual_steps.section(page, heading), re.M)
 
 
-CREATE_KEY, MAKE = page_lines("repository", "Publish")
-*ADD_SOURCE, INSTALL = page_lines("repository", "Install with apt")
+CREATE_KEY, MAKE = page_lines("install-by-hand", "Publish")
+*ADD_SOURCE, INSTALL = page_lines("install-by-hand", "Install with apt")
 
 
 class Publisher:

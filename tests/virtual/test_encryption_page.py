@@ -85,8 +85,8 @@ def snapshot(pair: EncryptedPair, options: str = "") -> None:
 
 
 def run_all_jobs(pair: EncryptedPair) -> None:
-    """Without the syncs, a file of a few seconds would never reach its disk."""
-    pair.run("node1", "systemd-run --unit=syncs sh -c 'while sleep 0.3; do sync; done'")
+    """With Linux's usual delay, a file of a few seconds would never reach its disk."""
+    pair.run("node1", "echo 20 | tee /proc/sys/vm/dirty_expire_centisecs /proc/sys/vm/dirty_writeback_centisecs")
     pair.run("node1", "kc-backup --speed 1 web1", PATIENCE)
     done = pair.run("node1", "kc-prove --timeout 15 web1", PATIENCE, check=False)
     assert "no login, no agent" in done.stderr or "too little CPU time" in done.stderr, "it ran, but has no prompt"
@@ -94,7 +94,6 @@ def run_all_jobs(pair: EncryptedPair) -> None:
                       "kc-restore --yes /run/web1.tar", PATIENCE)
     pair.wait(lambda: virtual.counts(pair, "web1", "node1"), PATIENCE, "web1 runs again")
     snapshot(pair)
-    pair.run("node1", "systemctl stop syncs")
 
 
 def reboot_and_unlock(pair: EncryptedPair, node: str) -> None:

@@ -123,6 +123,11 @@ SCENES: dict[str, dict[str, Scene]] = {
     "kc-vm-start": {
         "starts": Scene("web1", lambda node: node.qemu()),
         "runs on the peer": Scene("web1", situations.runs_on_peer),
+        "several guests": Scene("web1 web2", situations.starts_on_both_nodes),
     },
-    "kc-vm-stop": {"stops": Scene("web1")},
+    "kc-vm-stop": {
+        "stops": Scene("web1"),
+        "several guests": Scene("web1 web2"),
+        "one of several runs on the peer": Scene("--now web1 web2", situations.runs_on_peer, 1),
+    },
 }

@@ -49,6 +49,14 @@ def runs_on_peer(node: FakeNode) -> None:
     node.facts({"peer/local/running/web1": "", "peer/drbd/web1": PRIMARY})
 
 
+@contextmanager
+def starts_on_both_nodes(node: FakeNode) -> Iterator[None]:
+    node.drbd("web2", SECONDARY)
+    node.facts({"peer/local/running/web2": "", "peer/drbd/web2": PRIMARY})
+    with node.qemu():
+        yield
+
+
 def outdated(node: FakeNode) -> None:
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
 

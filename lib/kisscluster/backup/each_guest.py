@@ -1,26 +1,11 @@
 """For --all: do a command's work for one guest after the other. One failure does not hold up the others."""
 
-import argparse
 from collections.abc import Callable
 
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.guest_call import GuestCall
 from kisscluster.base.signals import Signalled, was_signalled
-
-
-class GuestCall(Call):
-    """As if the command had been typed for one guest. With --json, its answer waits for the others."""
-
-    def __init__(self, call: Call, vm: str, answers: list[object]) -> None:
-        super().__init__(call.program, argparse.Namespace(**vars(call.options) | {"vm": vm}))
-        self.names, self.runner.timeout, self.answers = call.names, call.runner.timeout, answers
-        self.warnings, self.progress_line = call.warnings, call.progress_line
-
-    def answer(self, **facts: object) -> None:
-        if self.options.json:
-            self.answers.append(facts)
-        else:
-            super().answer(**facts)
 
 
 class Results:

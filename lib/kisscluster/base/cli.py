@@ -233,19 +233,23 @@ def open_streams() -> None:
 class Parser(argparse.ArgumentParser):
     """Allows options anywhere. Python 3.11 otherwise stops collecting optional positionals at the first option."""
 
-    has_optional_positional = False
+    has_optional_positional = has_repeated_positional = False
 
     def add_argument(self, *names: str, **settings: Any) -> argparse.Action:
         action = super().add_argument(*names, **settings)
         if not action.option_strings and action.nargs in ("*", "?"):
             self.has_optional_positional = True
+        self.has_repeated_positional |= action.nargs == "+"
         return action
 
     def parse_known_args(self, args: Sequence[str] | None = None, namespace: Any = None) -> tuple[Any, list[str]]:
         # parse_known_intermixed_args() sets `usage`, and then calls this method again
         if self.has_optional_positional and self.usage is None:
             return self.parse_known_intermixed_args(args, namespace)
-        return super().parse_known_args(args, namespace)
+        options, rest = super().parse_known_args(args, namespace)
+        if rest and self.has_repeated_positional and self.usage is None:  # only now, because it is slower
+            return self.parse_known_intermixed_args(args, namespace)
+        return options, rest
 
     def error(self, message: str) -> NoReturn:
         if "--json" in sys.argv and {"-n", "--dry-run"}.isdisjoint(sys.argv):
@@ -297,7 +301,7 @@ class Command(NamedTuple):
         call = Call(self.program, self.parser().parse_args())
         try:
             with _showing_progress(call):
-                status = _work(call, self.work)
+                status = status_of(call, self.work)
         except KeyboardInterrupt:  # launch.py prints that, and ends by the signal
             _print_result(call, [*call.errors, "interrupted"])
             raise
@@ -345,7 +349,8 @@ def error_text(error: Exception) -> str:
     return ": ".join(str(part) for part in (error.filename, error.strerror or error) if part is not None)
 
 
-def _work(call: Call, work: Work) -> int:
+def status_of(call: Call, work: Work) -> int:
+    """Do the work. An exception becomes an error and an exit status."""
     try:
         return work(call)
     except Failure as failure:

@@ -27,6 +27,11 @@ def vm_argument(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("vm", metavar="VM", help="the name of the guest")
 
 
+def vms_argument(parser: argparse.ArgumentParser) -> None:
+    """The command sets `vm` if `vms` has only one name."""
+    parser.add_argument("vms", metavar="VM", nargs="+", help="the names of the guests")
+
+
 def unit_option(parser: OptionGroup, name: str) -> None:
     """Add an option that only our units and the peer use. --help does not show it."""
     parser.add_argument(name, action="store_true", help=argparse.SUPPRESS)
@@ -89,13 +94,30 @@ def _explaining_unknown_guest(local: LocalNode, name: str) -> Iterator[None]:
         raise Failure(failure.status, f"there is no guest {name} in {local.config.vm_folder}; {advice}") from None
 
 
+def _usable_vm(local: LocalNode, name: str) -> Vm:
+    with _explaining_unknown_guest(local, checked_vm_name(name)):
+        return good_vm(local, name)
+
+
+def named_vms(call: Call, local: LocalNode) -> list[Vm]:
+    """Each guest of `vms` once. Raises a Failure with all wrong names, and with the status of the first."""
+    vms, failures = [], []
+    for name in dict.fromkeys(call.options.vms):
+        try:
+            vms.append(_usable_vm(local, name))
+        except Failure as failure:
+            failures.append(failure)
+    if failures:
+        raise Failure(failures[0].status, "\n".join(map(str, failures)))
+    return vms
+
+
 def named_vm(call: Call, local: LocalNode) -> Vm:
     name = checked_vm_name(call.options.vm)
     try:
         return load_vm(local.config, name)
     except Failure as failure:
-        with _explaining_unknown_guest(local, name):
-            vm = good_vm(local, name)
+        vm = _usable_vm(local, name)
         _warn_of_last_valid_version(call, str(failure).split("\n")[0])
         return vm
 

@@ -118,7 +118,7 @@ CASES = [
     Case("kc-status", "until"),
     Case("kc-status", "backup", [s.stopped], out="web2\n"),
     Case("kc-vm-start", "stopped", [s.stopped, s.starts], out=RUNS),
-    Case("kc-vm-start", "stopped", [s.stopped, s.fails("systemctl", "start")], 69),
+    Case("kc-vm-start", "stopped", [s.stopped, s.fails("systemctl", "start")], 123),
     Case("kc-vm-start", "ssh", [s.stopped, s.starts], calls="start kc-vm@web1.*ssh web1 true"),
     Case("kc-vm-start", "--direct", out="[^\n]*qemu-system-x86_64 [^\n]*\n"),
     Case("kc-vm-stop", "", [s.starts], out=f"vm=web1 running=no\n{RUNS}"),

@@ -13,7 +13,7 @@ from tests.released.scenes import SCENES
 
 # These are run. The module of each other command passes all its keys to Call.answer(), which is cheaper to read.
 PLAYED = {"kc-check", "kc-doctor", "kc-import", "kc-list", "kc-log", "kc-maintenance", "kc-resolve", "kc-restore",
-          "kc-standby", "kc-status", "kc-vm-start"}
+          "kc-standby", "kc-status", "kc-vm-start", "kc-vm-stop"}
 
 
 def paths(value: object, prefix: str = "") -> Iterator[str]:
@@ -46,5 +46,5 @@ def printed(command: str) -> set[str]:
 def test_man_page_lists_exactly_the_keys_of_the_output(command: str) -> None:
     heads = re.findall(r"^\.It Li (.*)", section(ROOT / f"man/{command}.8", "OUTPUT"), re.M)
     documented = {key for head in heads for key in head.split(" , ")}
-    by_name = ("power.", "memory_left.", "disk_left.")  # their keys are nodes and volume groups
+    by_name = ("power.", "memory_left.", "disk_left.", "failed.", "vms[].settings.")  # nodes, guests, and so on
     assert documented == {key for key in printed(command) if not key.startswith(by_name)}

@@ -25,7 +25,7 @@ from kisscluster.cluster.arguments import (
     named_vm,
     on_either_node,
     unit_option,
-    vm_argument,
+    vms_argument,
 )
 from kisscluster.cluster.decide.drbd_config import absent_volumes, may_trim, options
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK, Drbd
@@ -41,7 +41,7 @@ RETRY_INTERVAL = 1.0  # seconds; long, because many guests may wait for resource
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    vm_argument(parser)
+    vms_argument(parser)
     unit_option(parser, "--direct")
     text = "start even if a restore or rollback was interrupted"
     parser.add_argument("--unfinished", action="store_true", help=text)
@@ -180,7 +180,7 @@ def disk_refusal(disk: Drbd | None) -> str:
     return NO_GOOD_COPY if disk and disk.disk not in GOOD_DISK else ""
 
 
-def work(call: Call) -> int:
+def start_one(call: Call) -> int:
     local = load_node(call)
     if for_unit(call, "direct"):
         vm = named_vm(call, local)
@@ -202,5 +202,14 @@ def work(call: Call) -> int:
     return status
 
 
+def work(call: Call) -> int:
+    call.options.vm, *others = call.options.vms
+    if not others:
+        return start_one(call)
+    from kisscluster.cluster.act.several_guests import start_all  # not for a failover
+
+    return start_all(call, start_one)
+
+
 DANGER = "with --unfinished, the guest runs on partly overwritten disks."
-main = on_either_node(Command("kc-vm-start", "Start a guest.", work, arguments, danger=DANGER))
+main = on_either_node(Command("kc-vm-start", "Start guests.", work, arguments, danger=DANGER))

@@ -2,6 +2,8 @@
 
 import argparse
 from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.cli import JOURNAL_TIMEOUT, Call, Command, error_text
@@ -15,6 +17,7 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.act.stopping import (
     BUTTON_INTERVAL,
+    CHECK_INTERVAL,
     STOP_MARGIN,
     ask_agent,
     cut_power,
@@ -37,14 +40,15 @@ from kisscluster.cluster.arguments import (
     not_here,
     on_either_node,
     unit_option,
-    vm_argument,
     vm_or_unknown,
+    vms_argument,
 )
-from kisscluster.cluster.decide.peer_report import may_run_cut_off
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.peer_report import may_run_cut_off, may_run_unheard
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
 from kisscluster.hypervisor import qemu
 from kisscluster.hypervisor.flushing import flush_both_copies
 
@@ -53,10 +57,20 @@ LOOK_INTERVAL = 2.0  # seconds between two checks whether a guest that shuts dow
 JOURNAL_WINDOW = 60.0  # seconds; how far back the journal is searched for the last start
 # exit statuses of kc-vm-start (something is missing) and setpriv(1) (cannot run QEMU); the first of systemd's own
 NEVER_RAN, FIRST_SYSTEMD_STATUS = (str(int(Exit.UNAVAILABLE)), "126", "127"), 200
+LAST_WAIT = 1.0  # seconds for the last look at one of several guests whose time is over
+
+
+class Stop(NamedTuple):
+    """A stop that has been requested. The facts are from before that."""
+
+    node: NodeFacts
+    facts: VmFacts
+    limit: float  # seconds
+    end: float  # on the monotonic clock
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    vm_argument(parser)
+    vms_argument(parser)
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--now", action="store_true", help="power the guest off at once; for a guest that hangs")
     for option in ("--direct", "--ended", "--failed"):
@@ -167,8 +181,9 @@ def leave_down(call: Call, name: str) -> int:
     return Exit.OK
 
 
-def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
-    """Set the flag `stopped`, which also holds after a failover. Then wait until the guest is down."""
+def request_stop(call: Call, local: LocalNode, vm: Vm) -> Stop:
+    """Set the flag `stopped`, which also holds after a failover."""
+    call.runner.timeout = call.timeout = max(call.timeout, stop_duration(vm))
     call.progress(f"{vm.name}: requesting its stop")
     call.note_typed()
     try:
@@ -182,14 +197,19 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         set_flag(call, local, Flags.STOPPED / vm.name, True)
     if call.options.now:
         power_off(call, vm.name)
+    return Stop(node, facts, call.timeout, clock.monotonic() + call.timeout)
+
+
+def await_stop(call: Call, local: LocalNode, vm: Vm, stop: Stop) -> int:
+    """Wait until the guest is down, and report that."""
     if not wait_for_first_report(call, local, vm):
         peer = local.config.peer.name
         call.refuse(f"{vm.name} may still run on {peer}, which this node has not heard yet. "
                     f"The stop is recorded, and takes effect when {peer} answers.")
         return Exit.TIMEOUT
     await_peer(call, local, Flags.STOPPED / vm.name, True)
-    if not wait_until_stopped(call, local, vm, facts, call.timeout):
-        call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")
+    if not wait_until_stopped(call, local, vm, stop.facts, call.timeout):
+        call.refuse(f"{vm.name} has not stopped within {stop.limit:g} s: see kc-status")
         return Exit.TIMEOUT
     if may_run_cut_off(*facts_of(local, vm)):
         peer = local.config.peer.name
@@ -198,14 +218,53 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
                     f"If you have seen that {peer} is off: kc-fence --confirm")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
-    if may_still_run(node, facts) and not call.options.now:
+    if may_still_run(stop.node, stop.facts) and not call.options.now:
         report_power_cut(call, vm, Flags.STOPPED / vm.name)
     call.log(f"{vm.name} stays stopped until: kc-vm-start {vm.name}")
     call.answer(vm=vm.name, running="no")
     return Exit.OK
 
 
+def is_awaited(local: LocalNode, node: NodeFacts, facts: VmFacts) -> bool:
+    """False also if kc-vm-start has cleared the flag meanwhile."""
+    is_unheard = not local.run.has(Run.PEER_BOOT) and may_run_unheard(node, facts)
+    return facts.stopped and (is_unheard or may_still_run(node, facts))
+
+
+def stop_all(call: Call) -> int:
+    """Request all stops first. Then report each as soon as it has ended: its duration shows a power cut."""
+    from kisscluster.cluster.act.several_guests import SeveralGuests  # the units do not need it
+
+    guests, stops = SeveralGuests(call), dict[Vm, Stop]()
+    local = guests.local
+
+    def request(vm: Vm, guest_call: Call) -> int:
+        stops[vm] = request_stop(guest_call, local, vm)
+        return Exit.OK
+
+    def report(vm: Vm, guest_call: Call) -> int:
+        stop = stops.pop(vm)
+        guest_call.timeout = max(LAST_WAIT, stop.end - clock.monotonic())
+        return await_stop(guest_call, local, vm, stop)
+
+    for vm in guests.vms:
+        guests.run(vm.name, partial(request, vm))
+    # kc-failover queues the same jobs, and `report` repeats them with a check of the result
+    enqueue(call.runner, "stop", [unit("vm", vm.name) for vm, stop in stops.items() if stop.facts.me.running])
+    while stops:
+        for vm, node, facts in facts_of_all(local, list(stops)):
+            if call.dry or clock.monotonic() > stops[vm].end or not is_awaited(local, node, facts):
+                guests.run(vm.name, partial(report, vm))
+        if stops:
+            call.progress(f"waiting for the shutdown of {', '.join(vm.name for vm in stops)}")
+            clock.sleep(CHECK_INTERVAL)
+    return guests.finish("the stop has failed for")
+
+
 def work(call: Call) -> int:
+    call.options.vm, *others = call.options.vms
+    if others:
+        return stop_all(call)
     if for_unit(call, "ended"):
         return clean_up(call, vm_or_unknown(call))
     if for_unit(call, "failed"):
@@ -214,10 +273,9 @@ def work(call: Call) -> int:
         return end_qemu(call, vm_or_unknown(call))
     local = load_node(call)
     vm = named_vm(call, local)
-    call.runner.timeout = call.timeout = max(call.timeout, stop_duration(vm))
-    return stop_guest(call, local, vm)
+    return await_stop(call, local, vm, request_stop(call, local, vm))
 
 
-PURPOSE = "Shut a guest down, and keep it stopped until kc-vm-start."
+PURPOSE = "Shut guests down, and keep them stopped until kc-vm-start."
 DANGER = "the guest's power is cut after its stop_timeout, or at once with --now. Unwritten data is then lost."
 main = on_either_node(Command("kc-vm-stop", PURPOSE, work, arguments, timeout=140, danger=DANGER))

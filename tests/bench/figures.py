@@ -23,7 +23,7 @@ from tests.bench import (
     migration_time,
     pacemaker_comparison,
 )
-from tests.bench.command_cost import GUESTS, doctor
+from tests.bench.command_cost import GUESTS, doctor, named_guest
 from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
 from tests.bench.processor_time import idle_share, process_seconds, processor_seconds
@@ -87,6 +87,13 @@ def commands() -> Iterator[Figure]:
 def work() -> Iterator[Figure]:
     """kc-doctor with the largest supported number of guests."""
     yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), DOCTOR_SECONDS * slow(), "s")
+
+
+def one_guest() -> Iterator[Figure]:
+    """kc-list for one of the largest supported number of guests, beside the same for one of two."""
+    for what, few, many in zip(("elapsed", "processor"), *named_guest(), strict=True):
+        remark = f"{many * 1000:.0f} ms, and {few * 1000:.0f} ms with two"
+        yield Figure(f"kc-list VM, {GUESTS} guests, {what}", many / few, 2, "times", remark)
 
 
 def _wall(node: FakeNode, name: str, arguments: list[str]) -> float:
@@ -292,8 +299,8 @@ def others() -> Iterator[Figure]:
 
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
-    "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
-    "guests": guests, "configure": configure, "night": night, "backups": backups,
+    "commands": commands, "work": work, "list": one_guest, "heartbeat": heartbeat, "idle": idle_nodes,
+    "containers": containers, "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
     "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,

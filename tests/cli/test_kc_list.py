@@ -5,14 +5,18 @@ import os
 import pty
 import re
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
+from kisscluster.base.clock import format_time
+from kisscluster.base.config import load, load_vm
+from kisscluster.monitoring.status.guest_details import display_address
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.forked import LONGEST
-from tests.cli.node import DEAD, LOG_IN, FakeNode
+from tests.cli.node import DEAD, LOG_IN, FakeNode, put
 from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
 from tests.unit.hypervisor.fake_qemu import serving_qmp
 
@@ -169,3 +173,123 @@ def test_list_shows_the_uuid_and_mac_addresses_that_qemu_gets_wherever_a_guest_i
     assert table == [["VM", "UUID", "MAC"], *expected] and not (pair.base / "asked").exists()
     guests = json.loads(pair.call("kc-list", "--json").stdout)["vms"]
     assert [[vm["name"], vm["uuid"], *vm["mac"]] for vm in guests] == expected
+
+
+def shown(node: FakeNode, *arguments: str) -> dict[str, str]:
+    """The lines of one named guest, by their labels."""
+    done = node.call("kc-list", *arguments)
+    assert done.returncode == 0, done.stderr
+    return dict(re.findall(r"^  (\S.*?)  +(.*)", done.stdout, re.M))
+
+
+def details(node: FakeNode, name: str) -> dict:
+    (guest,) = json.loads(node.call("kc-list", "--json", name).stdout)["vms"]
+    return guest
+
+
+def configure(node: FakeNode, name: str, lines: str) -> None:
+    with (node.etc / f"vm/{name}.conf").open("a") as file:
+        file.write(f"{lines}\n")
+
+
+def test_named_guest_is_shown_with_its_cards_disks_backup_and_screen(pair: FakeNode) -> None:
+    first, second, made = "02:00:c0:ff:ee:04", "02:00:c0:ff:ee:06", int(time.time()) - 60
+    put(pair.etc / "vm/web1.conf", "node = node1\nmemory = 2G\ncpus = 4\nbridge = br0, absent, 100\nvnc = socket\n"
+        f"mac = {first}, 02:00:c0:ff:ee:05, {second}\nfirmware = uefi\nbackup = /srv/store")
+    put(pair.lib / "past/backup/web1", f"{made} /srv/store/web1_2026-12-21_020000")
+    os.truncate(pair.volumes("web1", {0: 4, 2: 1 << 20, 100: 1 << 20}, 900)[0], 20 << 30)
+    put(pair.base / "root/etc/drbd.d/web1.res", """resource web1 { disk { on-io-error detach; }
+        volume 0 { disk /dev/vg0/web1_0; } volume 100 { disk /dev/vg0/web1_100; }
+        on node1 { volume 2 { disk /dev/here/data; } } on node2 { volume 2 { disk /dev/there/data; } } }""")
+    cards = [card(second, "198.51.100.7"), card(first, "192.0.2.31", "2001:db8::31")]
+    with pair.qemu(query_chardev=[{"label": "agent", "frontend-open": True}]), \
+            serving(pair.run / "vm/web1/agent", with_sync(lambda *_: reply(cards))):
+        lines, guest = shown(pair, "web1"), details(pair, "web1")
+    screen = f"ssh -L 5901:{pair.run}/vm/web1/vnc root@node1"
+    assert lines.items() >= {
+        "state": "running on node1", "memory": "2G", "cpus": "4", "firmware": "uefi", "nic": "virtio",
+        "card 0": f"br0  {first}  192.0.2.31 2001:db8::31", "card 2": f"100  {second}  198.51.100.7",
+        "disk 0": "20G  /dev/vg0/web1_0", "disk 2": "1M  /dev/here/data", "firmware variables": "1M  /dev/vg0/web1_100",
+        "backup": f"{format_time(made)}  /srv/store/web1_2026-12-21_020000", "snapshot": "none",
+        "screen": screen}.items()
+    assert not {"card 1", "disk 1", "addresses", "extra"} & lines.keys()
+    assert guest["cards"][1] == {"number": 2, "bridge": "100", "mac": second, "slot": None,
+                                 "addresses": ["198.51.100.7"]}
+    assert guest["volumes"][0] == {"number": 0, "size": 20480, "path": "/dev/vg0/web1_0",
+                                   "device": f"{pair.base}/by-res/web1/0"}
+    assert (guest["backup"], guest["screen"], guest["settings"]["stop_timeout"]) == (made, screen, "120")
+    assert not (pair.base / "asked").exists() and "vgs" not in pair.called()
+
+
+@pytest.mark.parametrize("facts", [{}, {"local/halted/web1": "io-error", "peer/local/halted/web2": "paused"},
+                                   {"peer/local/incoming/web1": "16010 ready"}, {"hung/web1": "sda"}])
+def test_named_guests_have_the_values_of_the_list_in_the_order_of_their_names(pair: FakeNode, facts: dict) -> None:
+    pair.facts(facts)
+    listed = {vm["name"]: vm for vm in json.loads(pair.call("kc-list", "--json").stdout)["vms"]}
+    named = json.loads(pair.call("kc-list", "web2", "--json", "old", "web1", "old").stdout)["vms"]
+    assert [vm["name"] for vm in named] == ["web2", "old", "web1"]
+    for vm in named:
+        differing = {key for key, value in listed[vm["name"]].items() if vm.get(key, "missing") != value}
+        assert differing == {"cpu_percent", "disk_rate", "network_rate"}
+
+
+def test_named_guest_of_the_peer_has_the_addresses_and_the_snapshot_that_the_peer_reports(pair: FakeNode) -> None:
+    configure(pair, "web2", "vnc = 127.0.0.1:3\nmac = 02:00:c0:ff:ee:09")
+    pair.facts({"peer/local/snapshot/web2": ""})
+    snapshot = {"node": "node2", "since": "2026-12-21 02:00", "until": "2026-12-28 02:00", "mib": 7, "void": ""}
+    web2 = {**PEER_LIST["vms"][0], "cards": [{"mac": "02:00:c0:ff:ee:09", "addresses": ["192.0.2.32"]}]}
+    peer_answers(pair, f"echo '{json.dumps({'vms': [{**web2, 'snapshot': snapshot}]})}'")
+    assert shown(pair, "web2").items() >= {
+        "card 0": "br0  02:00:c0:ff:ee:09  192.0.2.32", "screen": "ssh -L 5901:127.0.0.1:5903 root@node2",
+        "snapshot": "2026-12-21 02:00 on node2, 7 MiB, until 2026-12-28 02:00"}.items()
+    assert details(pair, "web2")["snapshot"] == snapshot
+    assert (pair.base / "asked").read_text().endswith(" kc-list --no-peer --json web2'\n")
+    (pair.base / "asked").unlink()
+    assert shown(pair, "--no-peer", "web2")["snapshot"] == "on node2" and not (pair.base / "asked").exists()
+
+
+def test_named_guest_has_its_addresses_if_the_peer_takes_no_names(pair: FakeNode) -> None:
+    peer_answers(pair, f"case $* in *web2*) exit 2 ;; esac; echo '{json.dumps(PEER_LIST)}'")
+    assert shown(pair, "web2")["addresses"] == "192.0.2.32"
+
+
+def test_named_guest_is_shown_with_a_warning_if_the_peer_does_not_answer(pair: FakeNode) -> None:
+    peer_answers(pair, "exit 255")
+    done = pair.call("kc-list", "web2")
+    assert done.returncode == 0 and "running on node2" in done.stdout and "node2 did not report" in done.stderr
+
+
+def test_display_that_was_added_to_a_running_guest_is_not_offered_before_its_next_start(pair: FakeNode) -> None:
+    pair.settle()
+    edition = load_vm(load(str(pair.etc / "kisscluster.conf"), mine="node1"), "web1").edition
+    pair.facts({"local/running/web1": "", "local/definition/web1": edition})
+    assert not details(pair, "web1")["older"]
+    configure(pair, "web1", "vnc = socket")
+    lines = shown(pair, "web1")
+    assert "older configuration" in lines["state"] and lines["screen"].endswith("kc-console web1")
+
+
+@pytest.mark.parametrize(("vnc", "address"), [
+    ("socket", "/run/x/vnc"), (":1", "localhost:5901"), ("[::1]:20,share=ignore", "[::1]:5920"),
+    ("unix:/tmp/a", "/tmp/a"), ("none", ""), ("", "")])
+def test_address_of_a_display(vnc: str, address: str) -> None:
+    assert display_address(vnc, "/run/x") == address
+
+
+def test_named_guests_settings_are_shown_as_text_without_passwords_or_control_characters(pair: FakeNode) -> None:
+    configure(pair, "old", "backup = restic:rest:https://kc:Xk29@nas/pair\nextra = '-spice password=Xk29,port=1'")
+    for done in (pair.call("kc-list", "old"), pair.call("kc-list", "--json", "old")):
+        assert "Xk29" not in done.stdout and "password=***,port=1" in done.stdout and "kc:***@nas" in done.stdout
+    configure(pair, "web1", "extra = '''-name '{the peer} %s\x1b[2J'\n-S'''")
+    assert shown(pair, "web1")["extra"] == "-name '{the peer} %s?[2J'?-S"
+
+
+def test_list_names_each_unknown_guest_and_shows_none(pair: FakeNode) -> None:
+    done = pair.call("kc-list", "web1", "wbe2", "mail")
+    assert (done.returncode, done.stdout) == (78, "")
+    assert "did you mean web2?" in done.stderr and "there is no guest mail" in done.stderr
+
+
+def test_names_also_select_the_guests_of_ids_and_here(pair: FakeNode) -> None:
+    assert [line.split()[0] for line in pair.call("kc-list", "--ids", "web2").stdout.splitlines()] == ["VM", "web2"]
+    assert re.findall(r"^\w+", pair.call("kc-list", "--here", "web1", "web2").stdout, re.M) == ["web1"]

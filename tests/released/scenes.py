@@ -65,6 +65,9 @@ SCENES: dict[str, dict[str, Scene]] = {
     "kc-list": {
         "healthy": Scene("", make_healthy),
         "much to report": Scene("", situations.much_to_report),
+        "named guests": Scene("web1 web2", situations.much_to_report),
+        "a named guest with a snapshot": Scene("web1", situations.has_snapshot),
+        "no such guest": Scene("web1 web3", status=78),
     },
     "kc-log": {"both nodes": Scene("--since 2026-12-21 --until 2026-12-22", situations.has_journal)},
     "kc-maintenance": {"begins": Scene("on"), "ends": Scene("off"), "is off": Scene("status", status=1)},

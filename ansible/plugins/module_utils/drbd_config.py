@@ -4,7 +4,7 @@ The collection and the package share this file by a link, so it imports from nei
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 ZEROES = "disk discard-zeroes-if-aligned"
 OPTIONS = """\
@@ -22,6 +22,7 @@ OPTIONS = """\
 """
 TOKEN = r'#.*|"(?:\\.|[^"\\])*"|[{};]|[^\s{};"#]+'
 ABSENT_VOLUME = "# volume {} is absent"  # a line in the resource of a guest whose later disks keep their places
+BACKING_DISK = r"resource (\S+)(?: on (\S+))?(?: volume (\d+))? disk"  # a key of options()
 LAST_WORD = 64 * 4096  # bytes of a device that the last word of its bitmap covers
 
 
@@ -92,6 +93,14 @@ def may_trim(found: dict[str, str], name: str, node: str, volume: str) -> bool:
     sections = (f"on {node} volume {volume} ", f"on {node} ", "")
     keys = (f"resource {name} {section}{ZEROES}" for section in sections)
     return next((found[key] for key in keys if key in found), "yes") != "no"
+
+
+def backing_disks(found: Mapping[str, str], node: str) -> Iterator[tuple[str, int, str]]:
+    """The resource, the volume's number and the path of each disk below DRBD on this node. `found`: from options()."""
+    for key, path in sorted(found.items()):
+        place = re.fullmatch(BACKING_DISK, key)
+        if place and (place[2] or node).split(".")[0] == node:
+            yield place[1], int(place[3] or 0), path
 
 
 def absent_volumes(text: str) -> list[int]:

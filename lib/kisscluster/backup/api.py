@@ -3,6 +3,7 @@
 import os
 from contextlib import suppress
 
+from kisscluster.backup.nightly import last_backup
 from kisscluster.backup.nightly.comparisons import forget_compared, last_compared, note_equal
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
@@ -19,6 +20,7 @@ from kisscluster.backup.nightly.jobs import (
 )
 from kisscluster.backup.policy import policy_of
 from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
 from kisscluster.base.exits import Failure
 from kisscluster.base.problem import Problem
 from kisscluster.base.state_names import Lock, Var
@@ -28,6 +30,7 @@ __all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTE
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
 __all__ += ["find_too_large", "find_unrestored", "note_equal", "store_pair_id"]
+__all__ += ["last_backup_address", "without_passwords"]
 
 
 def find_unrestored(local: LocalNode) -> list[Problem]:
@@ -37,6 +40,18 @@ def find_unrestored(local: LocalNode) -> list[Problem]:
     from kisscluster.backup.pair.unrestored import missing_guests
 
     return missing_guests(local)
+
+
+def last_backup_address(local: LocalNode, vm: Vm) -> str:
+    """Empty unless the guest's present store has a backup of it."""
+    last = last_backup.in_store(local, vm)
+    return last.address if last else ""
+
+
+def without_passwords(value: str) -> str:
+    from kisscluster.backup.masking import masked  # slow to import
+
+    return masked(value)
 
 
 def store_problem(local: LocalNode, store: str, timeout: float) -> str:

@@ -27,6 +27,11 @@ class Thawed(NamedTuple):
     complaint: str = ""  # the agent's error, although the guest is thawed
 
 
+class Address(NamedTuple):
+    ip: str
+    mac: str  # of its network card
+
+
 def listens(where: str) -> bool:
     """Has the guest opened its end of the agent port? `where` is the guest's socket folder."""
     with Qmp(f"{where}/qmp", TIMEOUT) as qmp:
@@ -79,7 +84,7 @@ def shut_down(where: str) -> bool:
     return True
 
 
-def addresses(where: str, macs: tuple[str, ...]) -> list[str]:
+def addresses(where: str, macs: tuple[str, ...]) -> list[Address]:
     """Return the IP addresses of the guest's configured NICs, not of internal interfaces such as docker0."""
     import ipaddress
 
@@ -90,9 +95,9 @@ def addresses(where: str, macs: tuple[str, ...]) -> list[str]:
     out = []
     for card in reply if isinstance(reply, list) else []:
         with suppress(ValueError, TypeError, KeyError, AttributeError):  # the guest can send anything
-            if card["hardware-address"].lower() in macs:
+            if (mac := card["hardware-address"].lower()) in macs:
                 found = [ipaddress.ip_address(one["ip-address"]) for one in card["ip-addresses"]]
-                out += [str(one) for one in found if not one.is_link_local]
+                out += [Address(str(one), mac) for one in found if not one.is_link_local]
     return out[:MAX_ADDRESSES]
 
 

@@ -91,7 +91,7 @@ def test_request_to_a_guest_agent_that_does_not_answer_fails_after_the_timeout(
 def test_only_valid_ip_addresses_of_the_guests_configured_network_cards_are_listed(
         folder: str, cards: object, found: list[str]) -> None:
     with serving(Path(folder, "agent"), with_sync(lambda *_: reply(cards))):
-        assert agent.addresses(folder, ("02:00:c0:ff:ee:04",)) == found
+        assert agent.addresses(folder, ("02:00:c0:ff:ee:04",)) == [(ip, "02:00:c0:ff:ee:04") for ip in found]
 
 
 def test_guest_is_thawed_even_if_its_agent_is_still_busy_with_a_slow_freeze(

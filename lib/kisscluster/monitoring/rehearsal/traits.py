@@ -5,7 +5,6 @@ value has a file of its own. Only the first word of a value is compared.
 """
 
 import os
-import re
 import zlib
 from collections import Counter
 from collections.abc import Mapping
@@ -17,6 +16,7 @@ from kisscluster.base.config import Vm, bridges_of
 from kisscluster.base.state import as_value, is_vm_name, system_path
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder, Whose
+from kisscluster.cluster.decide.drbd_config import backing_disks
 from kisscluster.cluster.for_tools.file_digests import PAIR
 from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
@@ -26,15 +26,13 @@ from kisscluster.monitoring.status.accept_overcommit import end_acceptance
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
 DAY, STORE_TIMEOUT = 86400, 60.0  # seconds; a sleeping disk has to spin up
-BACKING_DISK = re.compile(r"resource (\S+)(?: on (\S+))?(?: volume \d+)? disk")  # a key of drbd_config.options
 
 
 def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: Mapping[str, str]) -> None:
     disks: dict[str, list[str]] = {vm.name: [] for vm in vms}
-    for key, path in sorted(drbd_options.items()):
-        found = BACKING_DISK.fullmatch(key)
-        if found and found[1] in disks and (found[2] or local.config.me.name).split(".")[0] == local.config.me.name:
-            disks[found[1]].append(path)
+    for name, _, path in backing_disks(drbd_options, local.config.me.name):
+        if name in disks:
+            disks[name].append(path)
     _publish(call, Run.SECTORS, {name: _sectors(paths) for name, paths in disks.items()})
     _publish(call, Run.MTU, {bridge: kernel.mtu(bridge) or UNKNOWN for bridge in sorted(bridges_of(vms))})
     _publish(call, Run.AUTH, {PAIR: _authentication(drbd_options)})

@@ -39,7 +39,7 @@ def test_tab_completion_offers_exactly_the_options_that_help_lists(command: str,
 
 @each_command
 def test_completion_offers_guests_if_the_command_takes_one(command: str, tmp_path: Path) -> None:
-    wants = bool(re.search(r"\bVM\b", help_of(command).split("\n\n")[0]))
+    wants = bool(re.search(r"\bVM\b", help_of(command).split("\n\n")[0])) or command == "kc-restore"
     assert ("web1" in complete(tmp_path, command, "w")) == wants
 
 
@@ -50,6 +50,24 @@ def test_tab_completion_offers_on_and_off_for_standby_and_maintenance(tmp_path: 
 
 def test_tab_completion_offers_no_further_guest_once_one_is_given(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "web1", "w") == []
+
+
+@pytest.mark.parametrize("command", ["kc-list", "kc-vm-start", "kc-vm-stop"])
+def test_tab_completion_offers_further_guests_if_the_command_takes_several(command: str, tmp_path: Path) -> None:
+    assert complete(tmp_path, command, "db", "w") == ["web1", "web2"]
+
+
+def test_tab_completion_offers_the_nodes_as_values(tmp_path: Path) -> None:
+    assert complete(tmp_path, "kc-migrate", "web1", "--to", "") == []
+    (tmp_path / "kisscluster.conf").write_text('[nodes]\n  [[left-1]]  # a\n# [[old]]\n\t[[ "right" ]]\r\nx = [[y]]\n')
+    assert complete(tmp_path, "kc-migrate", "web1", "--to", "") == ["left-1", "right"]
+    assert complete(tmp_path, "kc-resolve", "--keep", "r") == ["right"]
+
+
+def test_tab_completion_offers_guests_and_files_to_restore_but_only_a_store_with_all(tmp_path: Path) -> None:
+    assert complete(tmp_path, "kc-restore", "web") == ["web1", "web2"]
+    assert complete(tmp_path, "kc-restore", f"{tmp_path}/v") == [f"{tmp_path}/vm"]
+    assert complete(tmp_path, "kc-restore", "--all", "web") == []
 
 
 def test_tab_completion_does_not_take_the_value_of_timeout_for_a_guest_name(tmp_path: Path) -> None:

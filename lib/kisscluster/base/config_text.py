@@ -26,9 +26,9 @@ def mistake(file: str, section: str, key: str, value: object, expected: str) -> 
     return f"{file}: section {short(section or 'top')}, key {short(key)}, {shown}: expected {expected}"
 
 
-def as_text(found: bytes) -> str:
+def as_text(found: bytes, errors: str = "replace") -> str:
     """Decode UTF-8, or UTF-16 with a byte order mark. Invalid bytes become UNREAD; no other encoding is guessed."""
-    return found.decode("utf-16" if found.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", errors="replace")
+    return found.decode("utf-16" if found.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", errors)
 
 
 def cut_off(text: str) -> list[tuple[str, str, str]]:

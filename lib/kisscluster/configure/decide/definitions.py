@@ -2,13 +2,13 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
 from kisscluster.base.config_parser import no_such_key
+from kisscluster.base.config_text import as_text
 from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, are_disks, is_absent, size_of, skip_mistake
 from kisscluster.base.spellings import FORMATS, usual
 from kisscluster.base.state import expected_name
@@ -264,18 +264,14 @@ class Folder:
         why = self.request.unreadable.get(path)
         try:
             if not why:
-                return definition_yaml.parse(_decoded(self.request.files.get(path, "").encode("latin-1")))
+                return definition_yaml.parse(as_text(self.request.files.get(path, "").encode("latin-1"), "strict"))
+        except UnicodeDecodeError as error:
+            line = error.object.count(b"\n", 0, error.start) + 1
+            why = f"{path}: line {line}: expected UTF-8; from an older Windows: iconv -f CP1252 -t UTF-8"
         except ValueError as error:
             why = f"{path}: {error}"
         self.errors.append(Error(path, why))
         return {}, {}
-
-
-def _decoded(text: bytes) -> str:
-    with suppress(UnicodeDecodeError):
-        return text.decode("utf-16" if text.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
-    line = text.decode(errors="replace").partition("\ufffd")[0].count("\n") + 1
-    raise ValueError(f"line {line}: expected UTF-8; from an older Windows: iconv -f CP1252 -t UTF-8")
 
 
 def _port_as_display(values: dict[Any, Any]) -> dict[str, str]:

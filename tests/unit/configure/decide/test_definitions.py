@@ -114,7 +114,7 @@ def test_syntax_error_in_a_file_shared_by_all_guests_stops_the_whole_run(pair: P
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_guest_definition_is_read_in_utf_8_and_utf_16(pair: Pair, encoding: str) -> None:
-    (pair.folder / "vm/a.yml").write_bytes("# größer\r\ncpus: 4\r\n".encode(encoding))
+    (pair.folder / "vm/a.yml").write_bytes("# größer \ufffd\r\ncpus: 4\r\n".encode(encoding))
     assert pair.apply() == ["a: created"] and "cpus = 4\n" in pair.node2.conf("a")
 
 

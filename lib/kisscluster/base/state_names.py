@@ -113,7 +113,7 @@ class Run:
     PROGRESS = RunFolder("local/progress").by("steering")  # for kc-status on either node
     BUSY = RunFolder("busy").by("steering")  # the guest writes so fast that it may get a long pause
     PLANNED = RunFolder("planned").by("flags steering")  # kc-failover has requested it; the guest's rate of writing
-    MISSED = RunFolder("local/missed").by("context")  # why the last migration failed
+    MISSED = RunFolder("local/missed").by("context")  # why the last migration failed: "DECISION CAUSE: TEXT"
     FAILURES = RunFolder("failures").by("context")  # how often a migration has failed in a row
     MOVED_AWAY = RunFolder("local/kept").by("kc_migrate")  # a person has moved the guest, so it gets no failback
     STAYS_PAUSED = RunFolder("local/paused").by("send")  # the receiver must not resume this guest

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kisscluster.cluster.decide.migration.protocol import declined
 from tests.cli.drbd_states import BOTH_PRIMARY, FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.migration import RESET_UNITS, RUNS_HERE, allow_demotion, receiver, report
@@ -59,7 +60,7 @@ def test_receiver_that_cannot_open_its_filter_declines_the_migration(node: FakeN
     allow_demotion(node)
     with fake_qemu(node, receiver), node.started("kc-migrate", "--direct", "web1"):
         until(lambda: report(node))
-        assert report(node)[0] == "no:" and "set-property:" in report(node)
+        assert report(node)[:2] == ["start", "no:"] and "set-property:" in report(node)
 
 
 def test_migration_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
@@ -70,7 +71,7 @@ def test_migration_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) 
     allow_demotion(node)
     with fake_qemu(node, answer), node.started("kc-migrate", "--direct", "web1"):
         until(lambda: report(node))
-        assert report(node)[0] == "no:" and "Address already in use" in " ".join(report(node))
+        assert report(node)[:2] == ["start", "no:"] and "Address already in use" in " ".join(report(node))
 
 
 @pytest.mark.parametrize("marked", [False, True])
@@ -201,7 +202,7 @@ def test_receiver_in_standby_or_shutdown_discards_the_guest_only_if_the_sender_a
     with fake_qemu(node, receiver) as fake, node.started("kc-migrate", "--direct", "web1") as process:
         until(lambda: (node.run / "local/incoming/web1").read_text() == "16010 ready\n")
         node.facts({f"local/{why}": ""})
-        until(lambda: (node.run / "local/incoming/web1").read_text().startswith("16010 no: "))
+        until(lambda: declined((node.run / "local/incoming/web1").read_text()))
         assert node.called() == []
         node.drbd("web1", PRIMARY)
         node.facts({"peer/local/outgoing/web1": outcome})

@@ -6,7 +6,6 @@ import re
 import pytest
 
 from kisscluster.cluster.decide.facts import Links
-from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import make_healthy
@@ -49,7 +48,8 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
 RESTART = "kc-vm-stop web2 && kc-vm-start web2"
 UNREADY, BY_HAND = {"peer/local/unready/web2": ""}, {"peer/local/kept/web2": ""}
 UNMOVABLE, MAINTENANCE = {"local/unmovable/web2": "its CPU"}, {"local/maintenance": "yes 1"}
-BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
+BUSY = {"local/missed/web2": "home busy: in any words"}
+BUSY_IN_0_10 = {"local/missed/web2": "home: it is too busy to migrate without being slowed down"}
 
 
 @pytest.mark.parametrize(("facts", "remark"), [
@@ -64,7 +64,7 @@ BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
     ({"local/missed/web2": "home: QEMU failed"}, "its migration failed; to bring it home: kc-migrate web2 --to node2"),
     (BUSY,
      "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2 --to node2"),
-    (BUSY | MAINTENANCE,
+    (BUSY_IN_0_10 | MAINTENANCE,
      "too busy to migrate, goes home after kc-maintenance off; "
      "to move it now, slowed down: kc-migrate web2 --to node2"),
     (BUSY | UNREADY, "goes home once node2 can start it"),

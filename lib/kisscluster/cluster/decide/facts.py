@@ -196,6 +196,7 @@ class Copy(NamedTuple):
     unflushed: bool = False  # it receives the guest, and its disk may not have stored the sender's last writes
     tried: str = ""  # the decision under which its last migration from there failed
     missed: str = ""  # why it failed
+    missed_cause: str = ""  # the same as a word of migration/reasons.Cause
     moved_away: bool = False  # the administrator migrated it away from there, so there is no failback
     unready: bool = False  # its last rehearsal there failed
     offline: bool = False  # one of its bridges leads nowhere there

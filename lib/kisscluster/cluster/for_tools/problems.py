@@ -4,7 +4,7 @@ from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
 from kisscluster.cluster.decide.facts import CONFIGURE, GONE, PARTED, STALE, START, Copy, NodeFacts, Side, VmFacts
-from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import was_too_busy
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import UNCHOSEN, describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
@@ -145,8 +145,9 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
     if runs_twice(node, vm):
         home, there = (ME, PEER) if vm.at_home else (PEER, "")
         out.append(problem("both:running", vm.name, there, home=home))
-    for runs, missed, destination in (("here", vm.me.missed, PEER), ("peer", from_peer(vm.peer.missed), ME)):
-        if place == runs and not vm.stopped and missed not in ("", TOO_BUSY.text):  # its row explains the latter
+    for runs, copy, destination in (("here", vm.me, PEER), ("peer", vm.peer, ME)):
+        if place == runs and not vm.stopped and copy.missed and not was_too_busy(copy):  # its row explains that
+            missed = copy.missed if runs == "here" else from_peer(copy.missed)
             out.append(problem("unmoved:failed", vm.name, reason=missed, destination=destination))
     if place != "nowhere" or node.stale:
         return out

@@ -81,7 +81,7 @@ class Migration:
 
     def missed(self, reason: Reason, failures: int = 0) -> None:
         self.note(Run.FAILURES, str(failures))
-        self.note(Run.MISSED, f"{decide(self.node).kind}: {reason.text[:MAX_REASON_LENGTH]}")
+        self.note(Run.MISSED, f"{decide(self.node).kind} {reason.cause}: {reason.text[:MAX_REASON_LENGTH]}")
 
     def method(self) -> Method | None:
         return Method.parse(self.local.run.read(Run.METHOD / self.name))

@@ -10,7 +10,7 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import arrival, confine, drbd
-from kisscluster.cluster.decide.migration.protocol import DECLINED, NO, SENDING, abort_reason, port_of
+from kisscluster.cluster.decide.migration.protocol import DECLINED, SENDING, abort_reason, declining, port_of
 from kisscluster.cluster.decide.migration.reasons import Cause, Reason
 from kisscluster.cluster.decide.migration.receiver import INCOMING, PAUSED, Facts, Phase, State, Step, next_step
 from kisscluster.cluster.for_tools import thaw
@@ -70,8 +70,8 @@ class Receiver(Migration):
                 self.error = self.start_qemu()
             case Step.LISTEN:
                 self.error = negotiation.listen(self, self.port)
-            case Step.DECLINE:
-                self.note(Run.INCOMING, as_value(f"{self.port} {NO} {state.reason}"))
+            case Step.DECLINE if state.reason:
+                self.note(Run.INCOMING, as_value(declining(self.port, state.reason)))
             case Step.DISCARD:
                 self.call.log(f"{DECLINED} {self.name}: {state.reason}")
                 self.discard()

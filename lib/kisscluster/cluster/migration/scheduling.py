@@ -16,7 +16,7 @@ from kisscluster.cluster.decide.migration.duration import slowed_time
 from kisscluster.cluster.decide.migration.order import arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration.pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration.protocol import refusal
-from kisscluster.cluster.decide.migration.reasons import TOO_BUSY, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import Cause, was_too_busy, why_missed
 from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.observe import disk_holders, migration_sizes, state_files
@@ -77,7 +77,7 @@ def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
     """Failures count only while local/missed holds their reason, and never those of a failback."""
     pressed = seconds_pressed(local, vm) > 0
     broke = not facts.moving and (local.run.read(Run.MIGRATION / vm.name) or "").startswith("failed")
-    missed = Reason.parse(facts.me.missed)
+    missed = why_missed(facts.me)
     if not missed or (facts.me.tried != Share.NONE and not facts.moving):
         return Attempts(pressed=pressed, broke=broke)
     held = missed.cause is Cause.HELD and bool(disk_holders.refusal(vm.name))
@@ -102,7 +102,7 @@ def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Actio
         if fact.me.tried != Share.HOME or fact.moving:
             continue
         waited = local.run.age(Run.MISSED / vm.name) or 0.0
-        if Reason.parse(fact.me.missed) == TOO_BUSY:
+        if was_too_busy(fact.me):
             before = migration_sizes.numbers(local.run.read(Run.PLANNED / vm.name), 1)[0]
             again = is_quieter(before, migration_sizes.weight(local, vm).rate, waited)
         else:

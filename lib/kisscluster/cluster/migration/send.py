@@ -27,7 +27,7 @@ from kisscluster.cluster.decide.migration.protocol import (
     port_of,
     should_move,
 )
-from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, QEMU_ERROR, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, Cause, Reason
 from kisscluster.cluster.decide.migration.sender import (
     SENT,
     SWITCHOVER,
@@ -284,4 +284,4 @@ class Sender(Migration):
 
 
 def qemu_error(detail: str) -> Reason:
-    return QEMU_ERROR._replace(text=f"{QEMU_ERROR} {detail}")
+    return Reason(Cause.TRANSFER, f"QEMU reports {detail}")

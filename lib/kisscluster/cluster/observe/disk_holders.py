@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from kisscluster.base.state import as_value, system_path
-from kisscluster.cluster.decide.migration.reasons import HELD
 from kisscluster.cluster.observe import kernel
 
 # Beginnings of process names. QEMU (kc-VM), swtpm and our commands end with the guest; udev only takes a look.
@@ -16,7 +15,7 @@ def refusal(name: str) -> str:
     """The reason that names the first holder, or "". Only root sees all processes. It touches no disk."""
     devices = {os.path.realpath(volume) for volume in kernel.volumes(name)}
     holder = next(_in_kernel(devices), "") or next(_processes(devices), "")
-    return as_value(f"{HELD} {holder}") if holder else ""
+    return as_value(f"its disk is held open by {holder}") if holder else ""
 
 
 def _names(folder: str) -> list[str]:

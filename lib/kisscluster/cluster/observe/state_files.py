@@ -204,7 +204,8 @@ def is_proven(local: LocalNode) -> bool:
 
 def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -> Copy:
     """One node's facts about a guest."""
-    tried, _, missed = (run.read(Run.MISSED.at(whose) / name) or "").partition(": ")
+    words, _, missed = (run.read(Run.MISSED.at(whose) / name) or "").partition(": ")
+    tried, _, missed_cause = words.partition(" ")
     return Copy(
         drbd=Drbd.parse(run.read(Run.DRBD.at(whose) / name)),
         even=run.has(Run.EVEN.at(whose) / name),
@@ -223,6 +224,7 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool, takeover: bool) -
         unflushed=run.has(Run.UNFLUSHED.at(whose) / name),
         tried=tried,
         missed=missed,
+        missed_cause=missed_cause,
         moved_away=run.has(Run.MOVED_AWAY.at(whose) / name),
         unready=run.has(Run.UNREADY.at(whose) / name),
         offline=run.has(Run.OFFLINE.at(whose) / name),

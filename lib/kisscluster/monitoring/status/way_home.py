@@ -3,7 +3,7 @@
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import was_too_busy
 from kisscluster.cluster.decide.quorum import link_faults
 from kisscluster.cluster.observe.state_files import LocalNode, peer_steady_for
 
@@ -61,11 +61,11 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return by_hand
     if needs_migration and running_copy.stays:
         return f"cannot migrate live; {by_hand}"
-    if needs_migration and running_copy.missed not in ("", TOO_BUSY.text):
+    is_busy = was_too_busy(running_copy)
+    if needs_migration and running_copy.missed and not is_busy:
         return f"its migration failed; {by_hand}"
     if when:
         return f"goes home {when}"
-    is_busy = running_copy.missed == TOO_BUSY.text
     when = failback_time(local, node, conf, is_busy)
     if is_busy:
         return f"too busy to migrate, goes home {when}; to move it now, slowed down: {command}"

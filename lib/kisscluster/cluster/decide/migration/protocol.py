@@ -6,7 +6,7 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 """
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (
     has_obsolete_ahead,
@@ -22,7 +22,7 @@ MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these ke
 FIRST_PORT, PORTS = 16000, 16000  # below the kernel's ephemeral ports
 # Seconds: for the receiver to get ready, for a cancellation, and for the other side to finish its part
 READY_TIMEOUT, CANCEL_TIMEOUT, DONE_TIMEOUT = 90.0, 20.0, 60.0
-NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
+NO = "no:"  # the receiver refuses with "PORT CAUSE no: TEXT"
 
 
 def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
@@ -85,7 +85,7 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason 
     Once the guest has `arrived`, its memory may exist only here. Then only the disks or the peer's state can abort it.
     """
     if node.stale:
-        return STALE._replace(text=node.stale)
+        return Reason(Cause.PASSING, node.stale)
     if not node.alive:
         return PEER_SILENT
     if vm.frozen or not (peer_has_good_copy(vm) if vm.me.outgoing else can_receive(vm)):
@@ -110,9 +110,15 @@ def port_of(incoming: str) -> tuple[int, bool]:
     return int(port) if is_valid else 0, state == "ready"
 
 
+def declining(port: int, reason: Reason) -> str:
+    """The receiver's `incoming/VM` if it refuses the guest."""
+    return f"{port} {reason.cause} {NO} {reason}"
+
+
 def declined(incoming: str) -> Reason | None:
     """The peer's reason for refusing the guest."""
-    return Reason.parse(incoming.partition(f" {NO} ")[2])
+    words, _, text = incoming.partition(f" {NO} ")
+    return Reason.parse(words.partition(" ")[2], text)
 
 
 def handed_over(vm: VmFacts) -> bool:

@@ -1,17 +1,33 @@
 """Why a migration has failed. Rules look at a reason's cause, and people at its text."""
 
-from enum import Enum, auto
+from enum import StrEnum, auto
 from typing import NamedTuple
 
+from kisscluster.cluster.decide.facts import Copy
 
-class Cause(Enum):
+
+class Cause(StrEnum):
+    """The words stand in local/missed/VM and local/incoming/VM, which the peer reads."""
+
     LINK = auto()  # a fault between the nodes, after which the receiver discards what it has
     PASSING = auto()  # another fault of the pair, or a bad moment
+    BUSY = auto()  # a failback would have to slow the guest down
     HELD = auto()  # another program has the disk open
     TRANSFER = auto()  # QEMU failed, or took too long
     START = auto()  # the receiver's QEMU cannot start or listen
     PERMANENT = auto()  # another attempt would fail too
     OTHER = auto()
+
+
+# 0.10 writes no cause, and finds ours by these beginnings of the text
+CAUSES_IN_0_10 = {
+    Cause.LINK: ("the peer is silent", "the disks are not connected any more"),
+    Cause.PASSING: ("the target node cannot run it now", "it no longer has to leave", "it waits for its disk",
+                    "kc-heartbeat"),
+    Cause.BUSY: ("it is too busy to migrate without being slowed down",),
+    Cause.HELD: ("its disk is held open by",),
+    Cause.TRANSFER: ("it took too long", "QEMU reports"),
+}
 
 
 class Reason(NamedTuple):
@@ -24,7 +40,7 @@ class Reason(NamedTuple):
     @property
     def passes(self) -> bool:
         """It is no sign that the guest cannot migrate."""
-        return self.cause in (Cause.LINK, Cause.PASSING, Cause.HELD)
+        return self.cause in (Cause.LINK, Cause.PASSING, Cause.BUSY, Cause.HELD)
 
     @property
     def blames_compression(self) -> bool:
@@ -34,25 +50,28 @@ class Reason(NamedTuple):
         return self._replace(text=f"{self.text}; {text}")
 
     @classmethod
-    def parse(cls, text: str) -> "Reason | None":
-        """Read local/missed/VM, or a receiver's refusal. Their released formats have only the text."""
-        cause = next((reason.cause for reason in RELEASED if text.startswith(reason.text)), Cause.OTHER)
-        return cls(cause, text) if text else None
+    def parse(cls, word: str, text: str) -> "Reason | None":
+        """Read a cause's word and the text from a state file of either node."""
+        word = word or next((cause for cause, texts in CAUSES_IN_0_10.items() if text.startswith(texts)), "")
+        return cls(next((cause for cause in Cause if cause == word), Cause.OTHER), text) if text else None
+
+
+def why_missed(copy: Copy) -> Reason | None:
+    return Reason.parse(copy.missed_cause, copy.missed)
+
+
+def was_too_busy(copy: Copy) -> bool:
+    reason = why_missed(copy)
+    return reason is not None and reason.cause is Cause.BUSY
 
 
 PEER_SILENT = Reason(Cause.LINK, "the peer is silent")
 DISCONNECTED = Reason(Cause.LINK, "the disks are not connected any more")
 UNFIT = Reason(Cause.PASSING, "the target node cannot run it now")
 NEEDLESS = Reason(Cause.PASSING, "it no longer has to leave")
-TOO_BUSY = Reason(Cause.PASSING, "it is too busy to migrate without being slowed down")
+TOO_BUSY = Reason(Cause.BUSY, "it is too busy to migrate without being slowed down")
 DISK_WAIT = Reason(Cause.PASSING, "it waits for its disk")
 TIMED_OUT = Reason(Cause.TRANSFER, "it took too long")
 CANCELLED = Reason(Cause.OTHER, "it was cancelled")
 QEMU_ENDED = Reason(Cause.OTHER, "its QEMU ended")
 NEW_VARIABLES = Reason(Cause.OTHER, "it wrote UEFI variables meanwhile, which the migration would lose")
-# Only the beginnings of their texts
-HELD = Reason(Cause.HELD, "its disk is held open by")
-QEMU_ERROR = Reason(Cause.TRANSFER, "QEMU reports")
-STALE = Reason(Cause.PASSING, "kc-heartbeat")
-# Both nodes know these by their words, so a change needs a release that reads both
-RELEASED = (PEER_SILENT, DISCONNECTED, UNFIT, NEEDLESS, TOO_BUSY, DISK_WAIT, TIMED_OUT, HELD, QEMU_ERROR, STALE)

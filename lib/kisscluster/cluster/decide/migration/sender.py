@@ -16,7 +16,15 @@ from kisscluster.cluster.decide.migration.protocol import (
     port_of,
     settled,
 )
-from kisscluster.cluster.decide.migration.reasons import CANCELLED, DISK_WAIT, QEMU_ENDED, TIMED_OUT, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import (
+    CANCELLED,
+    DISK_WAIT,
+    QEMU_ENDED,
+    TIMED_OUT,
+    Cause,
+    Reason,
+    why_missed,
+)
 
 # States of query-status. In both, the guest is stopped because its memory was sent.
 FINISHING, FINISHED = SENT = ("finish-migrate", "postmigrate")
@@ -184,7 +192,7 @@ def take_back_reason(cancelled: Reason | None, facts: Facts) -> Reason | None:
         return None
     if cancelled and cancelled.cause is Cause.LINK:
         return cancelled
-    return Reason.parse(facts.vm.me.missed) or facts.held or facts.unsent
+    return why_missed(facts.vm.me) or facts.held or facts.unsent
 
 
 def failures_after(reason: Reason, before: int, will_recur: bool) -> int:

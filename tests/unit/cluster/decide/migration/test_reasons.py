@@ -1,8 +1,9 @@
-"""What the text of a released file, or of an older peer, means."""
+"""The cause of a failed migration, in the files of both nodes."""
 
 import pytest
 
-from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, Reason
+from kisscluster.cluster.decide.migration.protocol import declined, declining
+from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, Cause, Reason
 from kisscluster.cluster.decide.migration.sender import failures_after
 
 
@@ -16,11 +17,22 @@ from kisscluster.cluster.decide.migration.sender import failures_after
     ("its disk is held open by dd (process 7)", True, False),
     ('QEMU reports "Connection reset by peer"', False, True),
     ("it took too long", False, True),
-    ("a reason of a newer release", False, False),
+    ("it was cancelled", False, False),
 ])
-def test_reason_of_release_0_5_keeps_its_meaning(text: str, passes: bool, blames_compression: bool) -> None:
-    reason = Reason.parse(text)
+def test_reason_of_release_0_10_keeps_its_meaning(text: str, passes: bool, blames_compression: bool) -> None:
+    reason = Reason.parse("", text)
     assert reason and (reason.passes, reason.blames_compression, str(reason)) == (passes, blames_compression, text)
+
+
+@pytest.mark.parametrize("cause", Cause)
+def test_refusal_carries_its_cause_whatever_its_text_is(cause: Cause) -> None:
+    reason = Reason(cause, "it took too long: no: really")
+    assert declined(declining(16010, reason)) == reason
+
+
+def test_refusal_of_an_older_or_a_newer_release_is_read() -> None:
+    assert declined("16010 no: the peer is silent") == Reason(Cause.LINK, "the peer is silent")
+    assert declined("16010 unknown no: the peer is silent") == Reason(Cause.OTHER, "the peer is silent")
 
 
 def test_writing_uefi_variables_counts_against_a_guest() -> None:

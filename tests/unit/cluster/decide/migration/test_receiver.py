@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kisscluster.cluster.decide.migration import sender
-from kisscluster.cluster.decide.migration.reasons import CANCELLED, HELD
+from kisscluster.cluster.decide.migration.reasons import CANCELLED, Cause, Reason
 from kisscluster.cluster.decide.migration.receiver import Facts, Phase, State, Step, next_step
 from tests.unit import facts as f
 from tests.unit.cluster.decide.migration.generated import (
@@ -84,7 +84,7 @@ class Pair:
         vm = f.vm(self.disk(), f.copy(incoming=self.heard(self.incoming)), outgoing=self.outgoing[-1])
         facts = sender.Facts(
             self.node(), vm, "" if self.fails() else self.transfer, "" if self.fails() else self.source, CANCELLED,
-            not self.source, self.fails(), held=HELD if self.fails() else None)
+            not self.source, self.fails(), held=Reason(Cause.HELD, "held open") if self.fails() else None)
         self.sender = self.timed(self.sender, sender.next_step, facts)
         match self.sender.step:
             case steps.BEGIN:

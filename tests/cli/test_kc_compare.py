@@ -124,7 +124,7 @@ def add_difference(pair: Comparison, first: int = 0) -> None:
     pair.node.answer("drbdadm", "connect", f"cat {proc.parent}/same > {proc}")
 
 
-LEFTOVERS = "3 blocks of 4 KiB differ since the first comparison"
+LEFTOVERS = "3 blocks of 4 KiB differ [leftovers]"
 
 
 def find_leftovers(pair: Comparison, compared: int = 0) -> None:

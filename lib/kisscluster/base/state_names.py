@@ -295,9 +295,6 @@ class Var:
     DEFINITIONS = VarFolder("definitions.git").by("definition_history")  # this node's repository of them
 
 
-LEFTOVERS = " since the first comparison"  # ends a value of Past.COMPARE if those blocks were never seen equal
-
-
 class Past:
     """The records of each guest's nightly jobs, below Var.PAST. Each has a time and a text."""
 

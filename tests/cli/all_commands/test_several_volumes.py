@@ -189,7 +189,7 @@ def test_skipped_volume_of_a_partly_failed_copy_is_resynced_and_not_detached(nod
     (PRIMARY, "the same", ["disconnect web1", "connect web1"]),
     (PRIMARY, "1 block of 4 KiB differs", []),
     (FAILED, "1 block of 4 KiB differs", []),
-    (PRIMARY, "9 blocks of 4 KiB differ since the first comparison", []),
+    (PRIMARY, "9 blocks of 4 KiB differ [leftovers]", []),
 ])
 def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node, first, result, calls):
     node.volume_states("web1", first, PRIMARY, oos=4)
@@ -200,7 +200,7 @@ def test_housekeeping_resyncs_marked_blocks_unless_a_comparison_found_them(node,
 
 @pytest.mark.parametrize(("file", "text"), [
     ("past/compare/web1", "1700000000 1 block of 4 KiB differs"),
-    ("past/compare/web1", "1700000000 9 blocks of 4 KiB differ since the first comparison"),
+    ("past/compare/web1", "1700000000 9 blocks of 4 KiB differ [leftovers]"),
     ("local/comparing", "web1"),
 ])
 def test_comparison_keeps_no_volume_from_its_resync_after_a_freeze(node, file, text):

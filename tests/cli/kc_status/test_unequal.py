@@ -5,11 +5,15 @@ import time
 
 import pytest
 
-from kisscluster.backup.verify.compare_rules import result
+from kisscluster.backup.verify.compare_result import Result
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode, put
 from tests.cli.notifier import Notifier
 from tests.cli.situations import make_healthy
+
+
+def result(blocks: int) -> str:
+    return Result.of(blocks).stored
 
 
 def record_difference(node: FakeNode, text: str) -> None:

@@ -3,11 +3,12 @@
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.job_history import Record, last_success
 from kisscluster.backup.nightly.schedule import UNWANTED, is_expected
-from kisscluster.backup.verify.compare_rules import EQUAL, Progress, compared_text, parse_compared
+from kisscluster.backup.verify.compare_result import EQUAL, Result
+from kisscluster.backup.verify.compare_rules import Progress, compared_text, parse_compared
 from kisscluster.base import clock
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import LEFTOVERS, Past, Var
+from kisscluster.base.state_names import Past, Var
 from kisscluster.base.state_types import RecordName
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
@@ -87,8 +88,8 @@ def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
         kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
         local.state.write(Var.PAST.folder(Past.COMPARE_ONCE) / name, str(record._replace(text=" ".join(kept))))
     if 0 in volumes:  # a new guest, perhaps with a retired one's name
-        if (result := job_history.read(local, Past.COMPARE, name)) and result.text.endswith(LEFTOVERS):
-            local.state.write(Var.PAST.folder(Past.COMPARE) / name, str(result._replace(text=EQUAL)))
+        if (result := job_history.read(local, Past.COMPARE, name)) and Result.parse(result.text).leftovers:
+            local.state.write(Var.PAST.folder(Past.COMPARE) / name, str(result._replace(text=EQUAL.stored)))
         for kind, text in ((Past.COMPARE_PLACE, FINISHED), (Past.COMPARE_SINCE, UNWANTED)):
             if job_history.read(local, kind, name):
                 local.state.write(Var.PAST.folder(kind) / name, str(Record(int(clock.wall()), text)))

@@ -10,6 +10,7 @@ from kisscluster.backup.nightly.job_history import last_success, moment
 from kisscluster.backup.nightly.last_backup import NONE
 from kisscluster.backup.nightly.schedule import MAX_DURATION, MAX_MISSED, START_WINDOW, Task, is_expected
 from kisscluster.backup.policy import policy_of
+from kisscluster.backup.verify.compare_result import Result
 from kisscluster.backup.verify.compare_rules import unequal
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
@@ -187,7 +188,7 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     there, out = "" if here else PEER, comparisons.find_uncompared(local, node, vm)
     compared = job_history.read(local, Past.COMPARE, vm.name)
     if compared:  # during a resync, DRBD's marks are no comparison's
-        out += unequal(vm.name, compared.text, lacking if vm.me.same else 0, here)
+        out += unequal(vm.name, Result.parse(compared.text), lacking if vm.me.same else 0, here)
     if why := unreadable(local, conf):
         return [*out, problem("unbootable:unreadable", vm.name, there, reason=why)]
     if is_too_long_to_read(local, conf):

@@ -3,17 +3,18 @@
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.comparisons import FINISHED
 from kisscluster.backup.verify import compare_rules
-from kisscluster.backup.verify.compare_rules import EQUAL, Portion, Progress
+from kisscluster.backup.verify.compare_result import EQUAL, Result
+from kisscluster.backup.verify.compare_rules import Portion, Progress
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call
-from kisscluster.base.state_names import LEFTOVERS, Past
+from kisscluster.base.state_names import Past
 from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
 
-def note_result(call: Call, local: LocalNode, name: str, result: str, done: str) -> None:
-    job_history.write(call, local, Past.COMPARE, name, result)
+def note_result(call: Call, local: LocalNode, name: str, result: Result, done: str) -> None:
+    job_history.write(call, local, Past.COMPARE, name, result.stored)
     journal.log("kc-compare", f"{name}: its copies were {done}: {result}", journal.NOTICE)
 
 
@@ -34,8 +35,8 @@ class CompareRecord:
         self.leftovers = 0  # blocks
         self.progress = self.earlier or Progress(int(clock.wall()))
         new, old = compare_rules.new_and_old(sorted(disks), self.compared)
-        found_damage = self.result and self.result.text != EQUAL and not self.result.text.endswith(LEFTOVERS)
-        if found_damage and kernel.out_of_sync().get(name):
+        last = Result.parse(self.result.text) if self.result else EQUAL
+        if last != EQUAL and not last.leftovers and kernel.out_of_sync().get(name):
             if not old:  # without a record, that difference may be anywhere
                 new, old = [], new
         else:  # any resync has repaired what was found
@@ -47,7 +48,7 @@ class CompareRecord:
         place = job_history.read(self.local, Past.COMPARE_PLACE, self.name)
         if not place or not self.call.options.nightly:
             return None
-        if self.result and self.result.text != EQUAL and self.result.when > place.when:
+        if self.result and Result.parse(self.result.text) != EQUAL and self.result.when > place.when:
             return None  # the place does not count that difference
         return Progress.parse(place.text)
 
@@ -61,13 +62,13 @@ class CompareRecord:
         return self.progress.differing or self.leftovers
 
     @property
-    def text(self) -> str:
-        return compare_rules.result(self.differing, leftovers=not self.has_damage)
+    def found(self) -> Result:
+        return Result.of(self.differing, leftovers=not self.has_damage)
 
     def add(self, part: Portion, differing: int, is_new: bool) -> None:
         """The alarm comes before the place, so that a kill between the two loses no difference."""
         result = job_history.read(self.local, Past.COMPARE, self.name)
-        if result and result != self.result and result.text == EQUAL:  # it was repaired meanwhile
+        if result and result != self.result and Result.parse(result.text) == EQUAL:  # it was repaired meanwhile
             self.result, self.progress = result, self.progress._replace(differing=0)
         if differing:
             # or the result could pass for that of a whole comparison
@@ -76,7 +77,7 @@ class CompareRecord:
                 self.leftovers = differing
             else:
                 self.progress = self.progress._replace(differing=self.progress.differing + differing)
-            note_result(self.call, self.local, self.name, self.text, "compared in part")
+            note_result(self.call, self.local, self.name, self.found, "compared in part")
             self.result = job_history.read(self.local, Past.COMPARE, self.name)
         elif is_new:
             self.note_equal(part)
@@ -91,7 +92,7 @@ class CompareRecord:
         """Return the number of differing blocks. Space that waits for a repair makes no comparison overdue."""
         self._write(Past.COMPARE_WHOLE, str(self.progress.begun))
         self._write(Past.COMPARE_PLACE, FINISHED)
-        note_result(self.call, self.local, self.name, self.text, "compared")
+        note_result(self.call, self.local, self.name, self.found, "compared")
         return self.differing
 
     def _write(self, kind: RecordKind, text: str) -> None:

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from kisscluster.backup.verify.compare_result import EQUAL, Result
 from kisscluster.base.definition_text import COPY_RATE, amount
 from kisscluster.base.durations import about
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import LEFTOVERS
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import busy
@@ -18,7 +18,6 @@ SMALLEST, LARGEST = 1 << 13, 1 << 25  # sectors: 4 MiB, 16 GiB
 BUSY = 30.0  # seconds that one portion should take: DRBD needs 20 of them to get up to speed
 MANY = 100  # ranges; a guest's writes in flight cannot explain this many
 FEW = 64  # MiB that are only a warning: a few seconds of swapping leave several
-EQUAL = "the same"  # a stored value of past/compare/VM
 MIB = NEAR = 1 << 11  # sectors
 
 
@@ -167,22 +166,13 @@ def leftovers_risk(name: str, parts: Iterable[Portion]) -> str:
     )
 
 
-def result(blocks: int, leftovers: bool = False) -> str:
-    """The text that is stored and shown."""
-    if not blocks:
-        return EQUAL
-    text = "1 block of 4 KiB differs" if blocks == 1 else f"{blocks} blocks of 4 KiB differ"
-    return text + LEFTOVERS if leftovers else text
-
-
-def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
-    """`text` is the stored result, and `marked` DRBD's own count in MiB. `here`: the guest runs on this node.
+def unequal(name: str, result: Result, marked: int, here: bool) -> list[Problem]:
+    """`marked` is DRBD's own count in MiB. `here`: the guest runs on this node.
 
     A resync repairs the marked blocks, but not the leftovers behind them.
     """
-    if text == EQUAL or not (marked or text.endswith(LEFTOVERS)):
+    if result == EQUAL or not (marked or result.leftovers):
         return []
-    blocks = text.partition(" ")[0]
-    is_few = blocks.isdecimal() and int(blocks) * SECTORS <= FEW * MIB and marked <= FEW
-    key = "unequal:leftovers" if text.endswith(LEFTOVERS) else "unequal:few" if is_few else "unequal:blocks"
-    return [problem(key, name, "" if here else PEER, result=text)]
+    is_few = result.blocks is not None and result.blocks * SECTORS <= FEW * MIB and marked <= FEW
+    key = "unequal:leftovers" if result.leftovers else "unequal:few" if is_few else "unequal:blocks"
+    return [problem(key, name, "" if here else PEER, result=result)]

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from kisscluster.backup.nightly import comparisons, job_history
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_record import CompareRecord, note_result
+from kisscluster.backup.verify.compare_result import EQUAL, Result
 from kisscluster.backup.verify.compare_rules import LogReport, Portion
 from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
@@ -17,7 +18,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state_names import LEFTOVERS, Lock, Past, Run
+from kisscluster.base.state_names import Lock, Past, Run
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import (
@@ -271,7 +272,7 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
     if record.leftovers:
         call.error(f"{vm.name}: its first comparison stopped at blocks that differ, probably old data: see kc-status")
     elif blocks:
-        call.error(f"{vm.name}: its two copies differ: {record.text}")
+        call.error(f"{vm.name}: its two copies differ: {record.found}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
 
@@ -334,7 +335,7 @@ def repair_leftovers(call: Call, local: LocalNode, vm: Vm) -> int:
 
 def report_repair(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.dry:
-        note_result(call, local, vm.name, compare_rules.EQUAL, "repaired")
+        note_result(call, local, vm.name, EQUAL, "repaired")
     if comparisons.progress(local, vm.name):
         call.log(f"{vm.name}: the comparison is unfinished, and may find more differences")
     call.answer(vm=vm.name, same=True, differing=0)
@@ -357,7 +358,7 @@ def work(call: Call) -> int:
     if not call.options.mend:
         return run(call, local, vm)
     result = job_history.read(local, Past.COMPARE, vm.name)
-    if result and result.text.endswith(LEFTOVERS):
+    if result and Result.parse(result.text).leftovers:
         return repair_leftovers(call, local, vm)
     return repair_marked(call, local, vm)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kisscluster.backup.verify import compare_rules
+from kisscluster.backup.verify.compare_result import Result
 from kisscluster.backup.verify.compare_rules import Portion
 from kisscluster.base.alarm_catalogue import ALARMS, Level
 from kisscluster.base.node_names import PEER
@@ -81,18 +82,18 @@ def test_disk_comparison_separates_new_disks_and_added_disk_space_from_ranges_co
 
 
 def test_differing_blocks_are_reported_with_the_repair_command() -> None:
-    assert compare_rules.unequal("web1", compare_rules.result(0), 0, True) == []
-    found = compare_rules.unequal("web1", compare_rules.result(1), 1, False)[0]
+    assert compare_rules.unequal("web1", Result.of(0), 0, True) == []
+    found = compare_rules.unequal("web1", Result.of(1), 1, False)[0]
     assert "1 block of 4 KiB differ" in found.text and (found.command, found.there) == ("kc-compare --mend web1", PEER)
 
 
 def test_old_data_in_a_large_disk_are_only_a_warning_and_stop_no_upgrade() -> None:
-    (found,) = compare_rules.unequal("web1", compare_rules.result(1 << 28, leftovers=True), 1 << 20, True)
+    (found,) = compare_rules.unequal("web1", Result.of(1 << 28, leftovers=True), 1 << 20, True)
     row = ALARMS[found.key]
     assert (row.level, row.stops_upgrade) == (Level.WARNING, False)
 
 
 @pytest.mark.parametrize("leftovers", [False, True])
 def test_every_difference_may_be_damage_of_the_copy_that_the_repair_trusts(leftovers: bool) -> None:
-    (found,) = compare_rules.unequal("web1", compare_rules.result(3, leftovers), 1, True)
+    (found,) = compare_rules.unequal("web1", Result.of(3, leftovers), 1, True)
     assert "first rule out a failing disk" in found.advice

@@ -8,6 +8,7 @@ from functools import cached_property
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
 from kisscluster.backup.nightly.last_backup import NONE
 from kisscluster.backup.policy import policy_of
+from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.backup.store.writer import Target
 from kisscluster.backup.throttle import Pace
 from kisscluster.base import clock
@@ -76,7 +77,7 @@ class DiskCopy(LiveGuest):
                 done, ended, error = self.poll(disk)
                 self.call.progress(f"{self.vm.name}: copying", before + done, total)
                 if folder := nearly_full(self.local.state.root, target.where, self.scratch):
-                    raise Failure(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
+                    raise NoRoom(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
                 raise Failure(Exit.UNAVAILABLE, explain_lost(self.scratch) if error == LOST else here)

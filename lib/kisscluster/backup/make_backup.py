@@ -8,12 +8,14 @@ from kisscluster.backup.disk_copy import DiskCopy, chosen
 from kisscluster.backup.facts import Guest
 from kisscluster.backup.masking import masked
 from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.job_failure import NO_BACKUP
 from kisscluster.backup.nightly.jobs import find_held, is_damaged
 from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
 from kisscluster.backup.stopped_guest import StoppedCopy
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.contents import Contents, guest_of, labelled
-from kisscluster.backup.store.interface import FULL, Store
+from kisscluster.backup.store.interface import Store
+from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.backup.store.writer import DEFAULTS, SMALL, Folder, Pipe, Target, image
 from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
@@ -21,7 +23,7 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.definition_text import ABSENT, skip_mistake
 from kisscluster.base.definition_yaml import only_values, read_keys, read_text
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit, Failure, is_out_of_space
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.decide.drbd_config import absent_volumes
@@ -98,11 +100,11 @@ def save_or_undo(backup: DiskCopy, target: Target, where: Store | None) -> bool:
             return save(backup, target, masked if where and not where.is_encrypted else str)
     except (Failure, OSError) as failure:
         why = backup.abort_reason() or error_text(failure)
-        if where and FULL.search(why):
+        if where and (isinstance(failure, NoRoom) or is_out_of_space(why)):
             why += "; to free space, lower `backups`, and type: kc-backup --prune --all"
         status = getattr(failure, "status", Exit.UNAVAILABLE)
         kind = Signalled if isinstance(failure, Signalled) else Failure
-        raise kind(status, f"{backup.vm.name}: no backup: {why}") from None
+        raise kind(status, f"{backup.vm.name}: {NO_BACKUP}: {why}") from None
 
 
 def target_of(call: Call, vm: Vm, where: Store | None) -> Target:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 from kisscluster.backup.disk_copy import DiskCopy
 from kisscluster.backup.live_guest import QMP_TIMEOUT
+from kisscluster.backup.nightly.job_failure import NO_BACKUP
 from kisscluster.backup.stopped_rules import refusal, stop_mark
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
@@ -43,7 +44,7 @@ class StoppedCopy(DiskCopy):
         await_demotion(local, vm)
         self.written, self.stop, self.sizes = kernel.written(vm.name), stop_mark(local, vm), kernel.sizes(vm.name)
         if why := self.abort_reason():
-            raise Failure(Exit.AGAIN, f"{vm.name}: no backup: {why}")
+            raise Failure(Exit.AGAIN, f"{vm.name}: {NO_BACKUP}: {why}")
 
     def abort_reason(self) -> str:
         if why := refusal(*facts_of(self.local, self.vm)):

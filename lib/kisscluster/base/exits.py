@@ -35,3 +35,8 @@ class Failure(Exception):
 def is_out_of_resources(message: str) -> bool:
     """True if an error message shows that this node lacks resources. The guest is not at fault then."""
     return any(os.strerror(code) in message for code in RESOURCE_ERRORS)
+
+
+def is_out_of_space(message: str) -> bool:
+    """True if an error message has the system's words for a full disk. ssh and restic pass on no errno."""
+    return any(words in message.lower() for words in ("no space left", "quota exceeded"))

@@ -314,6 +314,7 @@ class Past:
     PROVE_FAILED = RecordKind("prove.failed")  # why the job last failed
     PROVE_BAD = RecordKind("prove.bad")  # when it last did not boot
     PROVE_READ = RecordKind("prove.read")  # when its newest backup was last read whole; a text is why that failed
+    PROVE_ROOM = RecordKind("prove.room")  # why the scratch folder was last too small for the nightly test
     PROVE_LONG = RecordKind("prove.long")  # when the next backup last cut off a long read
 
     COMPARE = RecordKind("compare")  # the last result: of a whole comparison, of a part that differs, or of a repair

@@ -47,7 +47,9 @@ def store_by_ssh(backup: Backup, rest: bytes, image: str = "raw") -> Path:
 def test_backup_that_cannot_fit_is_read_but_not_unpacked(backup: Backup, scratch: Path, image: str) -> None:
     store_by_ssh(backup, os.urandom(20 * MIB), image)
     os.utime(scratch, (0, 0))
-    status, _, err = backup.prove()
+    is_nightly = image == "raw"
+    status, _, err = backup.prove(*(["--nightly"] if is_nightly else []))
+    assert backup.record("prove.room").endswith("the boot test needs 29") is is_nightly
     assert scratch.stat().st_mtime == 0, "nothing was created in it"
     assert status == 75 and "has 16 MiB free, but the boot test needs 29\n" in err, err
     assert (backup.node.lib / "past/prove.read/mail").exists() and not backup.record("prove.read")

@@ -1,6 +1,7 @@
 """The records of a guest's comparisons: where one continues, when the next is due, and when it is overdue."""
 
 from kisscluster.backup.nightly import job_history
+from kisscluster.backup.nightly.job_failure import reason_of
 from kisscluster.backup.nightly.job_history import Record, last_success
 from kisscluster.backup.nightly.schedule import UNWANTED, is_expected
 from kisscluster.backup.verify.compare_result import EQUAL, Result
@@ -67,7 +68,7 @@ def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Prob
         return []
     failed = job_history.read(local, Past.COMPARE_FAILED, vm.name)
     if failed and failed.when > begin:
-        why = f"the last try ended: {failed.text.removeprefix('not compared: ')}"
+        why = f"the last try ended: {reason_of(failed)}"
     else:
         why = "the comparison is unfinished" if progress(local, vm.name) else "no comparison was started"
     return [problem("uncompared:overdue", vm.name, PEER if at == "peer" else "", reason=why)]

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.nightly import comparisons, job_history, last_backup
+from kisscluster.backup.nightly.job_failure import lack_of_room, reason_of
 from kisscluster.backup.nightly.job_history import last_success, moment
 from kisscluster.backup.nightly.last_backup import NONE
 from kisscluster.backup.nightly.schedule import MAX_DURATION, MAX_MISSED, START_WINDOW, Task, is_expected
@@ -14,6 +15,7 @@ from kisscluster.backup.verify.compare_result import Result
 from kisscluster.backup.verify.compare_rules import unequal
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
+from kisscluster.base.exits import is_out_of_space
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Past, Run, Var
@@ -29,7 +31,7 @@ FAILURES = {
     Past.COMPARE: Past.COMPARE_FAILED,
 }
 EXPECTED_SINCE = {Past.BACKUP: Past.BACKUP_SINCE, Past.COMPARE: Past.COMPARE_SINCE}
-PROOFS = (Past.PROVE, Past.PROVE_BAD, Past.PROVE_READ, Past.PROVE_LONG)
+PROOFS = (Past.PROVE, Past.PROVE_BAD, Past.PROVE_READ, Past.PROVE_ROOM, Past.PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in comparisons.KINDS)
 DISK_RECORDS = (*COMPARISON_RECORDS, *(Var.PAST.folder(kind).prefix for kind in PROOFS))
@@ -41,7 +43,6 @@ DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
 UNTESTED = "not tested yet"  # a value of `unproven` in kc-status --json
-NO_ROOM = "MiB free, but the boot test needs"  # in the stored failure of kc-prove
 DAYS = 4  # how far a job looks back
 
 
@@ -103,18 +104,11 @@ def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
     found, long_ago = task(local, Past.PROVE, vm, at), clock.wall() - read_interval(local)
     turn = max(found.good, last_success(local, Past.PROVE_BAD, vm.name))
     wanted = (found.good or turn) < long_ago
-    if (cut := max(last_success(local, Past.PROVE_LONG, vm.name), moment(_lack_of_room(local, vm)))) > turn:
+    if (cut := max(last_success(local, Past.PROVE_LONG, vm.name), moment(lack_of_room(local, vm.name)))) > turn:
         turn, wanted = cut, cut < long_ago  # or it would fill the line every day
     if unreadable(local, vm):
         wanted = True  # every night, so that the alarm ends with the first good backup
     return found._replace(times=found.times if wanted else (), good=turn)
-
-
-def _lack_of_room(local: LocalNode, vm: Vm) -> job_history.Record | None:
-    """The last boot test's failure, if the scratch folder was too small for it."""
-    failed = job_history.read(local, Past.PROVE_FAILED, vm.name)
-    ran = max(last_success(local, kind, vm.name) for kind in (Past.PROVE, Past.PROVE_BAD))
-    return failed if failed and NO_ROOM in failed.text and moment(failed) > ran else None
 
 
 def _comparison(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
@@ -144,7 +138,7 @@ def prunings(local: LocalNode, vms: Sequence[Vm]) -> Iterator[tuple[Vm, Task]]:
 
 def _is_unfinished(local: LocalNode, backup: Task) -> bool:
     failed = job_history.read(local, Past.BACKUP_FAILED, backup.vm)
-    if failed and "no space left" in failed.text.lower():
+    if failed and is_out_of_space(failed.text):
         return False  # only pruning can help
     return backup.failed > backup.good and clock.wall() - max(backup.good, backup.since) < MAX_UPLOAD
 
@@ -202,11 +196,11 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
 
 def find_too_large(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> list[Problem]:
     """Only a remark: the backup is still read, and a site may have no room for its largest guest."""
-    failed = _lack_of_room(local, conf)
+    failed = lack_of_room(local, conf.name)
     if not (failed and local.config.prove_every and backed_up(local, conf)):
         return []
     there = PEER if running_where(node, vm) == "peer" else ""
-    return [problem("unbootable:room", vm.name, there, reason=failed.text.removeprefix("not proven: "))]
+    return [problem("unbootable:room", vm.name, there, reason=reason_of(failed))]
 
 
 def never_booted(local: LocalNode, vm: Vm) -> str:
@@ -219,7 +213,7 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
         return ""
     # kc-night also records a failure after each test that ran to its end, with less detail
     found = job_history.read(local, Past.PROVE_BAD, vm.name) or job_history.read(local, Past.PROVE_FAILED, vm.name)
-    why = found.text.removeprefix("not proven: ") if found else ""
+    why = reason_of(found) if found else ""
     return why or UNTESTED
 
 
@@ -273,7 +267,7 @@ def _find_unsaved_stop(local: LocalNode, vm: Vm) -> list[Problem]:
     failed = job_history.read(local, Past.BACKUP_FAILED, vm.name)
     for _, found in backups(local, [vm] if failed else []):
         if failed and found.failed > max(found.good, found.since) + DAY + START_WINDOW:
-            why = failed.text.removeprefix("no backup: ")
+            why = reason_of(failed)
             return [problem("backup:overdue", vm.name, since="of the stopped guest", reason=why)]
     return []
 
@@ -292,7 +286,7 @@ def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> l
             failed = job_history.read(local, Past.BACKUP_FAILED, vm.name)
             why = "none was started"
             if failed and failed.when > found.good:
-                why = failed.text.removeprefix("no backup: ")
+                why = reason_of(failed)
             return [problem("backup:overdue", vm.name, PEER if at == "peer" else "", since=last, reason=why)]
         return find_held(local, vm) or find_unpruned(local, vm)
     return []

@@ -40,7 +40,7 @@ BACKUP_DUE, TOO_LONG = "a backup is due", "it did not finish within a day"
 COMMANDS = {
     Past.BACKUP: "kc-backup --nightly",
     Past.PRUNE: "kc-backup --prune --nightly",
-    Past.PROVE: "kc-prove",
+    Past.PROVE: "kc-prove --nightly",
     Past.COMPARE: "kc-compare --nightly",
 }
 PAIR_TIMEOUT = 900.0

@@ -1,6 +1,5 @@
 """What every kind of store offers. stores.open_store() chooses the kind; the commands use only this interface."""
 
-import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
@@ -12,7 +11,6 @@ from kisscluster.backup.store.writer import Target
 from kisscluster.base.exits import Failure
 
 COMMAND_TIMEOUT = 60.0  # seconds for a short command; a sleeping disk has to spin up
-FULL = re.compile("no space left|almost full|quota exceeded", re.I)  # in an error
 
 
 class Locked(Failure):

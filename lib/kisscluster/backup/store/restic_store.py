@@ -20,14 +20,14 @@ from typing import NamedTuple
 
 from kisscluster.backup.store import mounts, reader, untrusted
 from kisscluster.backup.store.disk_image import Progress
-from kisscluster.backup.store.interface import COMMAND_TIMEOUT, FULL, Entry, Locked, Store
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Entry, Locked, Store
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.names import guest, has_ending
 from kisscluster.backup.store.restic import LOCKED, STALE_AFTER, MayExpire, Process, Restic, summary, without_password
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base import clock
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit, Failure, is_out_of_space
 from kisscluster.base.run import Completed
 from kisscluster.hypervisor.block_filters import Disk
 
@@ -188,7 +188,7 @@ class ResticStore(Store):
         self._check_deletion(done)
 
     def _check_deletion(self, done: Completed) -> None:
-        if done.status and FULL.search(done.stderr):
+        if done.status and is_out_of_space(done.stderr):
             advice = "restic needs some room even to delete: enlarge the store or move another file away, and try again"
             raise Failure(Exit.UNAVAILABLE, f"{self}: {summary(done.stderr)}; {advice}")
         self.restic.checked(done)

@@ -27,7 +27,7 @@ class BadFile(Failure):
 
 
 class NoRoom(Failure):
-    """This node lacks the space to unpack a backup, or the memory to boot it. The backup is not at fault."""
+    """This node lacks the space to write or unpack a backup, or the memory to boot it. The backup is not at fault."""
 
 
 def open_file(path: str, folder: int | None = None, shown: str = "") -> IO[bytes]:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from kisscluster.backup.nightly import comparisons, job_history
+from kisscluster.backup.nightly.job_failure import NOT_COMPARED
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_record import CompareRecord, note_result
 from kisscluster.backup.verify.compare_result import EQUAL, Result
@@ -175,7 +176,7 @@ class Comparison:
             took = clock.monotonic() - begun
             interruptions = 0 if outcome.whole else interruptions + 1
             if interruptions > MAX_INTERRUPTIONS:
-                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not compared: DRBD does not finish: see dmesg")
+                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: {NOT_COMPARED}: DRBD does not finish: see dmesg")
             if outcome.whole:
                 yield part, outcome.differing
                 rest = parts[0]._replace(start=part.end)
@@ -226,10 +227,10 @@ def lock_pair(call: Call, local: LocalNode, name: str) -> None:
 def prepare(call: Call, local: LocalNode, vm: Vm) -> Comparison:
     """Raise Failure if no comparison can begin now."""
     if (node := facts_of(local, vm)[0]).missing:
-        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: {node.why_unheard}")
+        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {NOT_COMPARED}: {node.why_unheard}")
     comparison = Comparison(call, local, vm)
     if why := comparison.refusal_for_now():
-        raise Failure(Exit.AGAIN, f"{vm.name}: not compared: {why}")
+        raise Failure(Exit.AGAIN, f"{vm.name}: {NOT_COMPARED}: {why}")
     return comparison
 
 
@@ -252,7 +253,8 @@ def exclusive(comparison: Comparison) -> Iterator[Undo]:
     with call.locked(Lock.COMPARE, 0), Undo(clean_up_all) as undo:
         lock_pair(call, local, vm.name)
         if not comparison.ready and (on_peer := comparison.unset_on_peer()).status:
-            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: ssh {local.config.peer.name}: {on_peer.message}")
+            why = f"ssh {local.config.peer.name}: {on_peer.message}"
+            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {NOT_COMPARED}: {why}")
         yield undo
 
 

@@ -10,12 +10,9 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from os.path import basename
 
 from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.job_failure import NOT_PROVEN
 from kisscluster.backup.nightly.job_history import last_success
-from kisscluster.backup.nightly.jobs import (
-    NO_ROOM,
-    read_interval,
-    unreadable,
-)
+from kisscluster.backup.nightly.jobs import read_interval, unreadable
 from kisscluster.backup.nightly.schedule import MAX_DURATION
 from kisscluster.backup.restore_fit import missing
 from kisscluster.backup.scratch_folder import scratch_option, usable_folder
@@ -37,9 +34,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
 from kisscluster.base.scratch import remove_leftovers
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Past, Run
-from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -57,6 +53,7 @@ MIN_FREE = 8 << 30  # bytes in the scratch folder
 def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("backup", metavar="VM", help="a guest, for its newest backup; or any backup, as for kc-restore")
     scratch_option(parser, "the guest's writes and for unpacking an archive")
+    unit_option(parser, "--nightly")
 
 
 def machine(local: LocalNode, backup: Saved) -> Vm:
@@ -75,7 +72,7 @@ def machine(local: LocalNode, backup: Saved) -> Vm:
 
 def yield_to_guests(local: LocalNode, vm: str) -> None:
     if busy(local.run.read(Run.PLAN) or ""):
-        raise Failure(Exit.AGAIN, f"{vm}: not proven: guests start or move")
+        raise Failure(Exit.AGAIN, f"{vm}: {NOT_PROVEN}: guests start or move")
 
 
 class BootTest:
@@ -141,7 +138,7 @@ class BootTest:
                     return sign, ""
             if clock.monotonic() > end:
                 if boot_verdict.is_starved(*sandbox.cpu_time(), clock.monotonic() - sandbox.begun):
-                    raise Failure(Exit.AGAIN, f"{self.vm.name}: not proven: this node had too little CPU time free")
+                    raise Failure(Exit.AGAIN, f"{self.vm.name}: {NOT_PROVEN}: this node had too little CPU time free")
                 return "", boot_verdict.timeout_reason(self.call.timeout, self.before)
             clock.sleep(POLL_INTERVAL)
 
@@ -215,14 +212,16 @@ class Reading:
 def check_memory(vm: Vm) -> None:
     free, need = kernel.available_memory(), memory_limit(vm)
     if free < need:
-        raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: it needs {need} MiB of memory, and {free} are free")
+        raise NoRoom(Exit.AGAIN, f"{vm.name}: {NOT_PROVEN}: it needs {need} MiB of memory, and {free} are free")
 
 
-def check_room(vm: Vm, scratch: str, data_size: int = 0) -> None:
+def check_room(test: BootTest, scratch: str, data_size: int = 0) -> None:
     free, need = shutil.disk_usage(scratch).free, MIN_FREE + data_size
     if free < need:
-        why = f"{scratch} has {free >> 20} {NO_ROOM} {-(-need >> 20)}"
-        raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: {why}")
+        why = f"{scratch} has {free >> 20} MiB free, but the boot test needs {-(-need >> 20)}"
+        if test.call.options.nightly:
+            job_history.write(test.call, test.local, Past.PROVE_ROOM, test.vm.name, why)
+        raise NoRoom(Exit.AGAIN, f"{test.vm.name}: {NOT_PROVEN}: {why}")
 
 
 def work(call: Call) -> int:
@@ -259,7 +258,7 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
     def check_can_continue(_: int = 0) -> None:
         test.yield_to_guests()
         check_memory(vm)
-        check_room(vm, scratch)
+        check_room(test, scratch)
 
     if not call.dry:
         remove_leftovers(scratch)  # what a killed test has unpacked would take the room for ever
@@ -274,7 +273,7 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
     if backup.is_archive and shutil.disk_usage(scratch).free < MIN_FREE + sum(definition.max_sizes.values()):
         why, data_size = reading.read_only()  # zeroes take no room, and only reading shows how many there are
         if not why:
-            check_room(vm, scratch, data_size)
+            check_room(test, scratch, data_size)
     if why := why or reading.read(backup, definition, check_can_continue):
         return report(test, of, 0, "", why)
     call.progress(f"{vm.name}: waiting for its backup to boot", limit=call.timeout)
@@ -296,10 +295,9 @@ def report(test: BootTest, backup: str, took: float, sign: str, why: str) -> int
         kind, text = Past.PROVE, boot_verdict.result(took, sign, backup)
         line = f"booted {text}"
     else:
-        line = f"does not boot from {backup}: {why}"
-        if path:
-            line += f"; its screen: {path} on {local.config.me.name}"
-        kind, text = Past.PROVE_BAD, as_value(line.removeprefix("does not boot from "))
+        screen = f"; its screen: {path} on {local.config.me.name}" if path else ""
+        kind, text = Past.PROVE_BAD, f"{backup}: {why}{screen}"
+        line = f"does not boot from {text}"
     if newest:
         job_history.write(call, local, kind, vm, text)
     journal.log("kc-prove", f"{vm}: {line}", journal.NOTICE)

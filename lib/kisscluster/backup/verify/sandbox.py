@@ -13,6 +13,7 @@ import socket
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 
+from kisscluster.backup.nightly.job_failure import NOT_PROVEN
 from kisscluster.backup.store.disk_image import Image, options
 from kisscluster.backup.store.writer import OPEN_TIMEOUT, SERVE, until_open
 from kisscluster.base import clock
@@ -134,7 +135,7 @@ class Sandbox:
         out = f"{self.folder}/disk{number}{OVERLAY}"
         done = run(["qemu-img", "create", "-qf", "qcow2", out, str(self.sizes[number])], OPEN_TIMEOUT)
         if done.status:
-            raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not proven: {done.message}")
+            raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: {NOT_PROVEN}: {done.message}")
         return out
 
     def _copy(self, number: int) -> str:
@@ -158,7 +159,7 @@ class Sandbox:
             if not why and clock.monotonic() > end:
                 why = "its QEMU does not answer"
             if why:
-                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not proven: {why}")
+                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: {NOT_PROVEN}: {why}")
             clock.sleep(0.05)
 
     def ended(self) -> str:
@@ -172,7 +173,7 @@ class Sandbox:
         errors = qemu.complaints(output)
         why = f"its QEMU ended: {errors[-1] if errors else f'with {self.program.status}'}"
         if (self.program.status or 0) > 128 or "terminating on signal" in output:
-            raise Failure(Exit.AGAIN, f"{self.vm.name}: not proven: {why}")
+            raise Failure(Exit.AGAIN, f"{self.vm.name}: {NOT_PROVEN}: {why}")
         return why
 
     def qmp(self) -> Qmp:

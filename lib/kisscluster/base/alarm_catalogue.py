@@ -40,6 +40,7 @@ class Row(NamedTuple):
     """`remedy` is the released name by which a state file passes command and advice to the peer.
 
     Such a command can use only {what}, {vm}, {peer}, {file} and {secret}: the reading node fills them in.
+    `advice` has a line for each way out.
     """
 
     level: Level
@@ -69,9 +70,9 @@ CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is o
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 # Guests that are down or frozen for one reason share a text, and so a line. decisions.py joins their commands
 MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
-           f"reconnect the peer or switch it on, and nothing is lost; or {CONFIRM[1]}")
+           f"reconnect the peer or switch it on, and nothing is lost\nor {CONFIRM[1]}")
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
-          "{back}, and nothing is lost; or, only if you have seen that it is off, continue without it, "
+          "{back}, and nothing is lost\nor, only if you have seen that it is off, continue without it, "
           "and lose {loss}")  # also after a proof: the peer may be on again, and cut off
 CRASHED = ("kc-log {vm}; systemctl reset-failed kc-vm@{vm}; rm -f /run/kisscluster/local/crashed/{vm}",
            "find the cause, also in the guest's own log; the command ends this alarm")
@@ -130,7 +131,7 @@ ALARMS = {
     "ping:down": Row(CRITICAL, reasons.PING_DOWN, "",
         "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes", topic=LINK),
     "ping:limited": Row(CRITICAL, "the ping address {address} lost {lost} of {sent} pings at {rate:.1f} a second: that "
-        "can cancel every failover", "{ping}", "lift that device's limit for pings; or set `ping` to another address; "
+        "can cancel every failover", "{ping}", "lift that device's limit for pings\nor set `ping` to another address\n"
         "or set `deadtime = {deadtime:g}`, which slows each failover. Change kisscluster.conf on both nodes"),
     "vote:inside": Row(CRITICAL, "the ping address {address} is {owner}: when its node dies, no node takes over",
         EDITOR, "name another one on both nodes{examples}"),
@@ -406,7 +407,7 @@ ALARMS = {
     "disk:missing": Row(CRITICAL, "its disk on {node} is missing", "lsblk --fs", APPEARS),
     "disk:stale": Row(CRITICAL, "its disk on {node} has old data: its software RAID runs without any of the members "
         "that were in sync last", "kc-adjust --discard-stale {vm}",
-        "boot that node with the right disk in place of the old one, and do not use mdadm --add for it; "
+        "boot that node with the right disk in place of the old one, and do not use mdadm --add for it\n"
         "or, if that disk is lost, resync this copy whole"),
     "disk:replace": Row(CRITICAL, "its disk on {node} has failed", "",
         "replace it: see /usr/share/doc/kisscluster/replace.md"),
@@ -467,19 +468,19 @@ ALARMS = {
         "kc-adjust --first-copy {vm}"),
     "down:peer_may_run": Row(CRITICAL, *MAY_RUN),
     "down:cut_off": Row(CRITICAL, "may run on the peer, if that is only cut off: {reason}, so the peer may have newer "
-        "data", "kc-resolve {vm}", "reconnect the peer or switch it on, and nothing is lost; or, only if you have seen "
+        "data", "kc-resolve {vm}", "reconnect the peer or switch it on, and nothing is lost\nor, only if you have seen "
         "that it is off, continue without it, and lose {loss}"),
     "down:old_copy": Row(CRITICAL, *ACCEPT),
     "down:unsure": Row(CRITICAL, *ACCEPT),
     "down:split": Row(CRITICAL, "not running: both copies were written to, and the peer is away", "kc-resolve {vm}",
-        "reconnect the peer or switch it on, and then choose a copy; or, only if you have seen that it is off, "
+        "reconnect the peer or switch it on, and then choose a copy\nor, only if you have seen that it is off, "
         "continue without it, and lose all that it wrote alone"),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",
-        "kc-resolve {vm}", "repair that disk; or accept the loss"),
+        "kc-resolve {vm}", "repair that disk\nor accept the loss"),
     "down:newest_missing": Row(CRITICAL, "not running: the peer's missing disk has data that this node lacks",
-        "kc-resolve {vm}", "unlock or connect that disk, and nothing is lost; or accept the loss"),
+        "kc-resolve {vm}", "unlock or connect that disk, and nothing is lost\nor accept the loss"),
     "down:unmet": Row(CRITICAL, "not running: the copies have not met since the boot, and the peer's may have the last "
-        "writes", "kc-resolve {vm}", "{advice}, and nothing is lost; or accept the loss"),
+        "writes", "kc-resolve {vm}", "{advice}, and nothing is lost\nor accept the loss"),
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
@@ -490,7 +491,7 @@ ALARMS = {
         "run it again", topic=Topic(of_guests=True)),
     "unfinished:removal": Row(CRITICAL, "not running: the removal of a disk is not finished", "kc-configure"),
     "unfinished:pair": Row(CRITICAL, "kc-restore --all is not finished; missing guests: {guests}", "kc-restore --all",
-        "do without them, and end this warning with `rm {files}`; or run it again, and follow what it prints",
+        "do without them, and end this warning with `rm {files}`\nor run it again, and follow what it prints",
         stops_upgrade=False),
     "unseen:restore": Row(WARNING, "not running: only root can see whether {command} is still at work"),
     "both:running": Row(CRITICAL, "runs on both nodes: its home is {home}", "systemctl stop kc-vm@{vm}",

@@ -14,7 +14,7 @@ class Problem(NamedTuple):
     text: str
     command: str = ""
     there: str = ""  # PEER if the command is to be typed on the peer
-    advice: str = ""
+    advice: str = ""  # a line for each way out
     key: str = ""  # its row in the catalogue; empty if it was read from a state file
     detail: str = ""  # separates two causes with one key: the node or network, or a state file's remedy
 
@@ -27,11 +27,14 @@ class Problem(NamedTuple):
         return self._replace(**{field: names.put(getattr(self, field)) for field in fields})
 
     @property
+    def ways(self) -> list[str]:
+        """The ways out. The last one names the node for the command."""
+        where = f"type on {self.there}" if self.there and self.command else ""
+        return "; ".join(filter(None, (self.advice, where))).splitlines()
+
+    @property
     def full_text(self) -> str:
-        parts = [self.text, self.advice]
-        if self.there and self.command:
-            parts.append(f"type on {self.there}")
-        return "; ".join(filter(None, parts))
+        return "; ".join(filter(None, (self.text, *self.ways)))
 
     def shown(self) -> dict[str, str]:
         """The object in --json."""

@@ -1,14 +1,11 @@
 """The list of problems that kc-status and kc-doctor print, and that other commands repeat."""
 
-import re
 import sys
 from collections.abc import Iterator
 
 from kisscluster.base.problem import Problem
 from kisscluster.base.state import printable
 from kisscluster.base.terminal import paint
-
-NEXT_WAY = re.compile(r"; (?=or\b)")  # between the ways out in an advice
 
 
 def problem_lines(items: list[Problem], for_terminal: bool) -> Iterator[str]:
@@ -21,8 +18,8 @@ def problem_lines(items: list[Problem], for_terminal: bool) -> Iterator[str]:
         groups.setdefault(item.full_text, []).append(item)
     for text, same in groups.items():
         topics, ways = " ".join(sorted({f"[{item.topic}]" for item in same})), []
-        if for_terminal and NEXT_WAY.search(same[0].advice):
-            text, ways = same[0].text, NEXT_WAY.split(text.removeprefix(f"{same[0].text}; "))
+        if for_terminal and len(same[0].ways) > 1:
+            text, ways = same[0].text, same[0].ways
         yield f"! {', '.join(item.about for item in same)}: {text} {topics}"
         yield from (f"  - {way}" for way in ways)
         yield from dict.fromkeys(f"    {item.command}" for item in same if item.command)

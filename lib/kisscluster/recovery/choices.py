@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem
-from kisscluster.base.problem_list import NEXT_WAY
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.for_tools.problems import unmet_problem, vm_problems
@@ -112,7 +111,7 @@ def describe_stale(asked: list[Problem], sides: dict[str, Side]) -> list[str]:
     for (text, advice), names in groups.items():
         out.append(f"{', '.join(names)}: {text}")
         out += [f"  {name}: last seen in sync at {sides[name].since}" for name in names if sides[name].since]
-        out += [f"  {way[0].upper()}{way[1:]}." for way in NEXT_WAY.split(advice)]
+        out += [f"  {way[0].upper()}{way[1:]}." for way in advice.splitlines()]
         out.append(f"    kc-resolve {' '.join(names)} --keep {sides[names[0]].node}")
     return out
 

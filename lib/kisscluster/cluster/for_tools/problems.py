@@ -200,7 +200,7 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         reason = "it does not start by itself until the peer is upgraded"
         return problem("down:pending", vm.name, reason=reason, advice="")._replace(command=f"kc-vm-start {vm.name}")
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
-    waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
+    waits = problem("down:pending", vm.name, reason=pending or idle, advice="\nor ".join(_ways_out(node, vm, pending)))
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
 
 
@@ -227,7 +227,7 @@ def _awaits_good_copy(node: NodeFacts, vm: VmFacts) -> Problem | None:
     has_failed = (drbd.peer_disk if is_here else drbd.disk) in FAILED_DISK
     mirror = f"repair that disk on {other}" if has_failed else f"wait until the copy on {other} is resynced"
     cause = _unfit(side, name)
-    advice = f"{mirror}; or {cause.advice or FIT_AGAIN.get(cause.key, 'repair that node')}"
+    advice = f"{mirror}\nor {cause.advice or FIT_AGAIN.get(cause.key, 'repair that node')}"
     item = problem("down:good_copy", vm.name, cause.there, node=name, reason=cause.text, advice=advice)
     return item._replace(command=cause.command)
 

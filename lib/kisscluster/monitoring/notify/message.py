@@ -89,7 +89,7 @@ def subject_of(config: Config, message: Message) -> str:
 
 def advice_of(message: Message) -> list[str]:
     """What to do besides the commands, and how urgent it is."""
-    advice = dict.fromkeys(item.advice for item in message.cause.problems if item.advice)
+    advice = dict.fromkeys("; ".join(item.advice.splitlines()) for item in message.cause.problems if item.advice)
     out = [f"{line[0].upper()}{line[1:]}." for line in advice]
     if message.event == PROBLEM and message.cause.level == Level.WARNING:
         if not (topic_of(message.cause.topic).asked or message.guests.startswith("down")):

@@ -10,8 +10,23 @@ if TYPE_CHECKING:
 WARNING, NOTICE, DEBUG = 4, 5, 7
 # With these lines, the journal shows every program of a failover. kc-log has better ones, and leaves them out.
 PEER_SILENT, PROMOTED, STARTING_QEMU = "the peer is silent", "its disk is now primary", "starting its QEMU"
+# Keys. One may end a journal line or a guest's pending reason, so that no program depends on the words before it
+FROZEN, ALONE = "frozen", "alone"  # a guest's writes wait for DRBD's handler; they continue without the other copy
+TURN, MEMORY = "turn", "memory"  # what a start waits for
+AGAIN = "again"  # a start was requested before, and the reason is not its cause
+KEYS = (FROZEN, ALONE, TURN, MEMORY, AGAIN)
 DAEMON = 3 << 3  # syslog(3)
 OWN_UNIT = "JOURNAL_AS"  # only our units set this variable, and no program that we run inherits it
+
+
+def with_key(text: str, key: str) -> str:
+    return f"{text} [{key}]" if key else text
+
+
+def split_key(line: str) -> tuple[str, str]:
+    """Return the text and the key. A line without a known key is kept whole."""
+    key = next((key for key in KEYS if line.endswith(f" [{key}]")), "")
+    return line.removesuffix(with_key("", key)), key
 
 
 def _connect(path: str, is_stream: bool) -> "Socket":

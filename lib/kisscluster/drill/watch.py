@@ -3,6 +3,7 @@
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.journal import split_key
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import Guest, too_small
@@ -70,7 +71,7 @@ class Stopwatch:
             node,
             vm_facts(local, DRILL_GUEST, local.config.peer.name, node=node),
             fence_status=status if silence == str(node.links.silence) else "",
-            pending=local.run.read(Run.PENDING / DRILL_GUEST) or "",
+            pending=split_key(local.run.read(Run.PENDING / DRILL_GUEST) or "")[0],
             qemu=local.run.has(Run.VM.folder(DRILL_GUEST) / "qmp"),
             wrote=boots != self.boots and writes > self.writes + 2,  # a write proves that the last was acknowledged
             answered=bool(self.answered) or not self.needs_ping,

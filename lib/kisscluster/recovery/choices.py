@@ -51,7 +51,7 @@ def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
 
     A stopped guest has no such line, but an unmet copy also holds up its restore.
     """
-    asked = (item for item in reversed(vm_problems(node, vm, "")) if item.key in KINDS)
+    asked = (item for item in reversed(vm_problems(node, vm)) if item.key in KINDS)
     return next(asked, None) or (None if vm.primary or vm.peer_primary else unmet_problem(node, vm))
 
 

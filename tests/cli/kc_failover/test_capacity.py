@@ -66,6 +66,7 @@ def test_guest_is_not_started_if_the_node_has_no_memory_left(small_node: FakeNod
     assert started_guests(small_node) == names[:1]
     done = small_node.call("kc-status")
     assert f"{names[1]}: not running: node1 has no memory for it: it needs 164 MiB, 96 of 224 are left" in done.stdout
+    assert "224 are left; free memory on node1: " in done.stdout
     assert "pair: node1 cannot hold all guests: they need 292 MiB, it has 224 for them" in done.stdout
     small_node.called()
     (small_node.base / "meminfo").write_text("nonsense\n")  # unknown memory delays no guest

@@ -11,12 +11,12 @@ CONF = "/etc/kisscluster/kisscluster.conf"
 
 
 def test_alarms_for_a_stopped_guest_and_a_failed_disk_are_critical_and_a_resync_is_not() -> None:
-    (down,) = problems.vm_problems(node(), vm(), "")
+    (down,) = problems.vm_problems(node(), vm())
     assert level_of(down.topic) == Level.CRITICAL
     syncing = vm("SyncSource Primary/Secondary UpToDate/Inconsistent r", running=True)
-    (resync,) = problems.vm_problems(node(), syncing, "")
+    (resync,) = problems.vm_problems(node(), syncing)
     assert level_of(resync.topic) == Level.WARNING
-    (failed,) = problems.vm_problems(node(), vm("Connected Primary/Secondary UpToDate/Diskless r", running=True), "")
+    (failed,) = problems.vm_problems(node(), vm("Connected Primary/Secondary UpToDate/Diskless r", running=True))
     assert level_of(failed.topic) == Level.CRITICAL
     assert level_of("a topic that nobody has thought of") == Level.CRITICAL
 

@@ -5,6 +5,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.journal import split_key
 from kisscluster.base.node_names import from_peer
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
@@ -184,7 +185,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
-    why = local.run.read(Run.PENDING / vm.name)
+    why, _ = split_key(local.run.read(Run.PENDING / vm.name) or "")
     call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
     call.answer(vm=vm.name, running="no")
     return Exit.AGAIN if why else Exit.UNAVAILABLE

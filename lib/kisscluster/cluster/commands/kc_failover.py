@@ -29,7 +29,7 @@ from kisscluster.cluster.decide.identifiers import never_wrote_alone
 from kisscluster.cluster.decide.plan import Action, Verb, plan
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
 from kisscluster.cluster.decide.safety_rules import both_ahead, knows_split_brain, may_drop_ahead, only_copy
-from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
+from kisscluster.cluster.decide.start_order import Guest, in_turn
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
@@ -62,9 +62,10 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     if action.verb in (Verb.ASK, Verb.WAIT):
         if action.claims:
             claim(call, local, vm)
-        is_new = call.write(local.run, Run.PENDING / vm.name, action.reason) and not call.dry
+        reason = journal.with_key(action.reason, action.key)
+        is_new = call.write(local.run, Run.PENDING / vm.name, reason) and not call.dry
         if is_new and action.verb == Verb.WAIT:
-            call.log(f"{vm.name}: {action.reason}")
+            call.log(f"{vm.name}: {reason}")
         elif is_new and action.claims and state_files.node_facts(local).dead:  # nobody will answer the claim
             call.log(f"{vm.name}: waits for you or for the peer: {action.reason}")
     elif action.verb == Verb.SEND:
@@ -140,7 +141,7 @@ def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: l
         for guest in guests:
             if guest.name in starts and guest.begun is None:
                 call.write(local.run, Run.BEGUN / guest.name, f"{clock.boottime():.3f}")
-        if any(action.reason == TURN for action in actions):
+        if any(action.key == journal.TURN for action in actions):
             call.write(local.run, Run.TURN, "")
         else:
             call.remove(local.run, Run.TURN)

@@ -80,6 +80,7 @@ class Action(NamedTuple):
     reason: str
     claims: bool = False  # the peer only has to yield
     mark: RunFolder | None = None
+    key: str = ""  # of base/journal.py, for the programs that must know the reason
 
 
 def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: float) -> list[Action]:

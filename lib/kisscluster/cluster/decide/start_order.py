@@ -2,13 +2,12 @@
 
 from typing import NamedTuple
 
+from kisscluster.base.journal import MEMORY, TURN
 from kisscluster.cluster.decide.memory import least
 from kisscluster.cluster.decide.plan import Action, Verb
 
 MAX_GUESTS = 500  # per pair
 START_TIMEOUT = 20.0  # seconds after which other guests stop waiting for a start
-TURN = "it waits for its turn in the start order"
-NO_MEMORY = "has no memory for it"
 
 
 class Capacity(NamedTuple):
@@ -41,30 +40,29 @@ class Guest(NamedTuple):
 def in_turn(actions: list[Action], guests: list[Guest], room: Capacity) -> list[Action]:
     """Replace the starts that have to wait with WAIT actions. `guests`: all guests, sorted by order."""
     verbs = {action.vm: action.verb for action in actions if action.verb in (Verb.START, Verb.TAKE)}
-    why = _waiting([guest for guest in guests if guest.name in verbs], guests, room, verbs)
-    late = {action: Action(Verb.WAIT, action.vm, why[action.vm]) for action in actions if action.vm in why}
-    return [late.get(action, action) if action.verb in (Verb.START, Verb.TAKE) else action for action in actions]
+    late = _waiting([guest for guest in guests if guest.name in verbs], guests, room, verbs)
+    return [late.get(action.vm, action) if action.verb in (Verb.START, Verb.TAKE) else action for action in actions]
 
 
-def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: dict[str, Verb]) -> dict[str, str]:
-    """Map each guest that must wait to the reason. A start that was already queued is always queued again.
+def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: dict[str, Verb]) -> dict[str, Action]:
+    """Map each guest that must wait to its action. A start that was already queued is always queued again.
 
     An incoming migration needs memory, but does not wait for other starts.
     """
     queued = [guest for guest in wanted if guest.begun is not None]
     used = sum(guest.need for guest in guests if guest.running or guest in queued)
     busy = sum(guest.starts for guest in wanted)
-    out: dict[str, str] = {}
+    out: dict[str, Action] = {}
     before = [guest for guest in guests if guest.running or guest.starts]
     for guest in wanted:
         if guest.begun is not None:
             continue
         if why := memory_refusal(guest.need, used, room.memory):
-            out[guest.name] = why
+            out[guest.name] = Action(Verb.WAIT, guest.name, why, key=MEMORY)
             continue
         if verbs[guest.name] == Verb.START:
             if busy >= room.slots or any(_holds(other, guest, room) for other in before):
-                out[guest.name] = TURN
+                out[guest.name] = Action(Verb.WAIT, guest.name, "it waits for its turn in the start order", key=TURN)
             else:
                 busy += 1
         used += guest.need
@@ -75,7 +73,7 @@ def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: di
 def memory_refusal(need: int, used: int, offered: int | None) -> str:
     if offered is None or used + need <= offered:
         return ""
-    return f"this node {NO_MEMORY}: it needs {need} MiB, {max(0, offered - used)} of {offered} are left"
+    return f"this node has no memory for it: it needs {need} MiB, {max(0, offered - used)} of {offered} are left"
 
 
 def _holds(other: Guest, guest: Guest, room: Capacity) -> bool:

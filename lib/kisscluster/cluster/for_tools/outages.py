@@ -6,7 +6,8 @@ from collections.abc import Collection, Mapping
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
-from kisscluster.base.node_names import from_peer
+from kisscluster.base.journal import MEMORY, split_key
+from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem
 from kisscluster.base.problem_list import problem_lines
 from kisscluster.base.state_names import Run
@@ -17,7 +18,7 @@ from kisscluster.cluster.decide.safety_rules import belongs_here, running_where
 from kisscluster.cluster.decide.start_order import memory_refusal
 from kisscluster.cluster.for_tools.decisions import with_shared_commands
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
-from kisscluster.cluster.for_tools.problems import vm_problems
+from kisscluster.cluster.for_tools.problems import Pending, vm_problems
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_sizes import numbers
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, failover_stalled
@@ -41,28 +42,31 @@ def report_outages(call: Call, found: list[Problem]) -> None:
         call.log(line)
 
 
-def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[str, Vm]) -> str:
-    """For a guest that runs nowhere: why it is not about to start, or "". `vms`: all guests."""
+def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[str, Vm]) -> Pending:
+    """For a guest that runs nowhere: why it is not about to start. `vms`: all guests."""
     if running_where(node, vm) != "nowhere" or vm.stopped:
-        return ""
+        return Pending()
     if vm.me.missing:
         fault = "has old data" if vm.me.missing == STALE else "is missing"
-        return f"its disk on this node {fault}: see kc-status on the peer too"
+        return Pending(f"its disk on this node {fault}: see kc-status on the peer too")
     if pending := local.run.read(Run.PENDING / vm.name):
-        return pending
+        reason, key = split_key(pending)
+        return Pending(reason, crowded=ME if key == MEMORY else "")
     if failover_stalled(local.run, clock.boottime()):
-        return "kc-failover does not run on this node"
+        return Pending("kc-failover does not run on this node")
     if (local.run.age(Run.UNSTARTED / vm.name) or 0.0) > SLOW_START:
-        return f"systemd does not start it: see systemctl status kc-vm@{vm.name}"
+        return Pending(f"systemd does not start it: see systemctl status kc-vm@{vm.name}")
     decision = decide(node).kind
     if not node.alive or decision == Share.HOLD or vm.moving or belongs_here(decision, node, vm):
-        return ""
+        return Pending()
     if vm.peer.missing:
-        return "it waits up to two minutes for its disk on the peer"
+        return Pending("it waits up to two minutes for its disk on the peer")
     files = FOLDERS[CONFIG].peer
     if node.conflict and not local.run.has(files / vm.name) and local.run.names(files):
-        return f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf"
-    return _peer_lacks_memory(local, vms[vm.name], vms) or "the peer has not started it yet: see kc-status there"
+        return Pending(f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf")
+    if reason := _peer_lacks_memory(local, vms[vm.name], vms):
+        return Pending(reason, crowded=PEER)
+    return Pending("the peer has not started it yet: see kc-status there")
 
 
 def _peer_lacks_memory(local: LocalNode, vm: Vm, vms: Mapping[str, Vm]) -> str:

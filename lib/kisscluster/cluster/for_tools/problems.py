@@ -1,5 +1,7 @@
 """Which problems of the catalogue the pair and its guests have, judged from the facts alone."""
 
+from typing import NamedTuple
+
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK, Drbd
@@ -17,17 +19,25 @@ from kisscluster.cluster.decide.safety_rules import (
     only_by_failure,
     running_where,
 )
-from kisscluster.cluster.decide.start_order import NO_MEMORY
 from kisscluster.cluster.decide.unmet import may_lack_writes
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
 STANDALONE = "StandAlone"
 UNSEEN = "unseen"  # the topic of what only root can check
-LEAVING = "this node is shutting down, and starts no guest"
 SHUTDOWN_CONTINUES = "this node is shutting down, and continues with that: see kc-status again after its boot"
 REPORT_DELAY = 5.0  # seconds for the peer's new report, after a change of DRBD's state here has voided its last one
 HALF_FENCED = problem("fences:one")
 FIT_AGAIN = {"unfit:standby": "end that standby", "unfit:leaving": "wait until that node is back"}
+
+
+class Pending(NamedTuple):
+    """Why a guest that runs nowhere is not about to start."""
+
+    reason: str = ""
+    crowded: str = ""  # ME or PEER, if that node has no memory for it
+
+
+NOT_PENDING = Pending()
 
 
 def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Problem]:
@@ -139,7 +149,7 @@ def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:
     return running_where(node, vm) == "both" and not vm.moving and both_may_write
 
 
-def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
+def vm_problems(node: NodeFacts, vm: VmFacts, pending: Pending = NOT_PENDING) -> list[Problem]:
     """A guest that is stopped, or away from its home node, is no problem."""
     out, place = _copies(node, vm), running_where(node, vm)
     if runs_twice(node, vm):
@@ -166,7 +176,7 @@ def _unfinished(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     return [problem("unfinished:interrupted", vm.name, PEER if vm.begun_there else "", command=vm.unfinished)]
 
 
-def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
+def _down(node: NodeFacts, vm: VmFacts, pending: Pending) -> Problem:
     drbd = vm.me.drbd
     is_lone_secondary = drbd is not None and not drbd.connected and not vm.primary
     is_isolated = _silent(node) and not (node.links.ping or node.dead or node.missing)
@@ -189,18 +199,19 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     if not node.maintenance and (waits := _awaits_good_copy(node, vm)):
         return waits
     if node.me.unable and (vm.at_home or not node.alive):
-        pending = "this node can start nothing now"
+        pending = Pending("this node can start nothing now")
     if node.me.leaving and not node.alive:
-        pending = LEAVING
+        pending = Pending("this node is shutting down, and starts no guest")
     if not node.links.member:
-        pending = DUPLICATE
+        pending = Pending(DUPLICATE)
     if problem("split:disputed", vm.name) in _copies(node, vm) or (vm.split_brain and awaits_choice(node, vm)):
         return problem("down:pending", vm.name, reason=UNCHOSEN, advice="")
-    if node.unsupported and not pending:
+    if node.unsupported and not pending.reason:
         reason = "it does not start by itself until the peer is upgraded"
         return problem("down:pending", vm.name, reason=reason, advice="")._replace(command=f"kc-vm-start {vm.name}")
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
-    waits = problem("down:pending", vm.name, reason=pending or idle, advice="\nor ".join(_ways_out(node, vm, pending)))
+    advice = "\nor ".join(_ways_out(node, vm, pending) if pending.reason else [])
+    waits = problem("down:pending", vm.name, reason=pending.reason or idle, advice=advice)
     return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
 
 
@@ -232,13 +243,12 @@ def _awaits_good_copy(node: NodeFacts, vm: VmFacts) -> Problem | None:
     return item._replace(command=cause.command)
 
 
-def _ways_out(node: NodeFacts, vm: VmFacts, pending: str) -> list[str]:
+def _ways_out(node: NodeFacts, vm: VmFacts, pending: Pending) -> list[str]:
     """For a guest that one node does not start: what would let that node or the other start it."""
-    crowded, lacks_memory, _ = pending.partition(f" {NO_MEMORY}")
-    ways = [f"free memory on {crowded}: stop another guest there with kc-vm-stop"] if lacks_memory else []
-    if pending and node.alive and not (node.links.storage or vm.connected) and (vm.me.ahead or vm.peer.ahead):
+    ways = [f"free memory on {pending.crowded}: stop another guest there with kc-vm-stop"] if pending.crowded else []
+    if node.alive and not (node.links.storage or vm.connected) and (vm.me.ahead or vm.peer.ahead):
         ways.append(f"repair the storage link: until then only {ME if vm.me.ahead else PEER} can run it")
-    if not (node.alive or node.missing) and (lacks_memory or pending == LEAVING):
+    if not (node.alive or node.missing) and (pending.crowded or (node.me.leaving and node.links.member)):
         ways.append("bring the peer back")
     return ways
 

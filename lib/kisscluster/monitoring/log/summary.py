@@ -6,12 +6,12 @@ Only known steps are merged, and only into the success that directly follows the
 from collections import defaultdict
 from math import floor
 
-from kisscluster.cluster.decide.start_order import TURN
 from kisscluster.monitoring.log.events import BOOTS, DECISIONS, Event
 from kisscluster.monitoring.log.wording import ALONE, FROZEN, MIGRATED, RECEIVING, SENDING, START, STOP
 
 RUNS, STARTED, CONTINUES, UNMIRRORED = "its QEMU runs", "started", "continues", " without the other copy"
 UNFINISHED = f"{START}, but no start is logged"
+TURN = "it waits for its turn in the start order [turn]"
 MAX_DELAY = 60.0  # seconds; a start or freeze that takes longer is shown step by step
 PROMOTED = "its disk is primary here"  # why kc-failover repeats a request; it is not the cause of the start
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kisscluster.cluster.decide.plan import Action, Verb
-from kisscluster.cluster.decide.start_order import MAX_GUESTS, START_TIMEOUT, TURN, Capacity, Guest, in_turn, too_small
+from kisscluster.cluster.decide.start_order import MAX_GUESTS, START_TIMEOUT, Capacity, Guest, in_turn, too_small
 
 WIDE = Capacity(slots=9)
 
@@ -76,8 +76,8 @@ def test_delayed_start_names_lack_of_memory_or_the_queue_as_its_reason() -> None
     actions += [Action(Verb.START, name, "why") for name in "abc"]
     assert in_turn(actions, found, Capacity(memory=250, slots=1)) == [
         actions[0], actions[1],
-        Action(Verb.WAIT, "b", "this node has no memory for it: it needs 200 MiB, 150 of 250 are left"),
-        Action(Verb.WAIT, "c", TURN)]
+        Action(Verb.WAIT, "b", "this node has no memory for it: it needs 200 MiB, 150 of 250 are left", key="memory"),
+        Action(Verb.WAIT, "c", "it waits for its turn in the start order", key="turn")]
 
 
 def test_node_with_too_little_memory_or_too_many_guests_is_reported() -> None:
@@ -93,4 +93,4 @@ def test_incoming_migration_needs_free_memory_but_does_not_wait_for_starting_gue
     actions = [Action(Verb.TAKE, "a", "why"), Action(Verb.START, "b", "why"), Action(Verb.TAKE, "c", "why")]
     found = in_turn(actions, guests(1, 1, 1), Capacity(memory=250, slots=0))
     assert [action.verb for action in found] == [Verb.TAKE, Verb.WAIT, Verb.WAIT]
-    assert found[1].reason == TURN and "no memory" in found[2].reason
+    assert (found[1].key, found[2].key) == ("turn", "memory")

@@ -18,7 +18,7 @@ ALL = (node(), node(f.DEAD), node(f.ISOLATED), node(f.SILENT))
 
 
 def reported(facts: NodeFacts, guest: VmFacts, pending: str = "") -> list[tuple[str, str]]:
-    return [(item.text, item.command) for item in problems.vm_problems(facts, guest, pending)]
+    return [(item.text, item.command) for item in problems.vm_problems(facts, guest, problems.Pending(pending))]
 
 
 def test_healthy_pair_has_no_problems() -> None:
@@ -35,7 +35,7 @@ def test_interrupted_restore_is_reported_with_the_command_that_repeats_it() -> N
     there = vm(f.PEER_PRIMARY, unfinished="kc-restore web1", begun_there=True)
     assert reported(node(), there) == []
     killed = vm(f.EVEN, unfinished="kc-restore web1", begun_there=True)
-    assert [item.there for item in problems.vm_problems(node(), killed, "")] == [PEER]
+    assert [item.there for item in problems.vm_problems(node(), killed)] == [PEER]
 
 
 def test_status_suggests_no_command_for_a_guest_while_the_heartbeat_is_starting_or_stale() -> None:
@@ -87,7 +87,7 @@ def test_status_suggests_kc_resolve_if_the_disk_with_the_newer_data_has_failed()
     text, command = reported(node(), old)[-1]
     assert "the peer's disk failed with data that this node lacks" in text
     assert command == CHOOSE
-    assert "may have what the other copy lacks" in problems.vm_problems(node(), old, "")[0].advice
+    assert "may have what the other copy lacks" in problems.vm_problems(node(), old)[0].advice
 
 
 @pytest.mark.parametrize(("line", "marks", "peers", "whole"), [
@@ -101,14 +101,14 @@ def test_status_suggests_kc_resolve_if_the_disk_with_the_newer_data_has_failed()
 def test_replacing_a_failed_disk_is_advised_only_if_the_other_copy_is_complete(
         line: str, marks: dict[str, bool], peers: Copy, whole: bool) -> None:
     """No command helps while the disk does not answer."""
-    found = [one for one in problems.vm_problems(node(), vm(line, peers, **marks), "") if "has failed" in one.text]
+    found = [one for one in problems.vm_problems(node(), vm(line, peers, **marks)) if "has failed" in one.text]
     assert found and all(("replace it" in one.advice) is whole and not one.command for one in found)
 
 
 def test_status_suggests_kc_adjust_on_the_peer_if_its_drbd_resource_is_down() -> None:
-    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=60), "")
+    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=60))
     assert (found.topic, found.command, found.there) == ("resource", "kc-adjust -v web1", PEER)
-    assert not any(one.topic == "resource" for one in problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), ""))
+    assert not any(one.topic == "resource" for one in problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True)))
 
 
 def test_stopped_heartbeat_is_reported_alone_without_the_problems_that_follow_from_it() -> None:
@@ -123,10 +123,10 @@ def test_stopped_heartbeat_is_reported_alone_without_the_problems_that_follow_fr
 def test_guest_that_failed_or_switched_off_on_either_node_is_reported_with_kc_vm_start_for_that_node(
         mine: Copy, peers: Copy) -> None:
     for facts, there in ((vm()._replace(me=mine), ""), (vm()._replace(peer=peers), PEER)):
-        [found] = problems.vm_problems(node(), facts, "")
+        [found] = problems.vm_problems(node(), facts)
         assert found.command.endswith("kc-vm-start web1") and found.there == there
         assert ("on the peer" in found.text) == bool(there)
-    assert not any(one.there for one in problems.vm_problems(node(f.DEAD), vm(f.APART, peers), "")), "it cannot"
+    assert not any(one.there for one in problems.vm_problems(node(f.DEAD), vm(f.APART, peers))), "it cannot"
 
 
 def test_status_reports_a_split_brain_in_one_line_with_one_command() -> None:
@@ -148,7 +148,7 @@ def test_status_reports_a_guest_as_about_to_start_only_if_the_node_can_start_gue
     """A node cannot if /var/lib/kisscluster has become read-only, for example."""
     unable = node(me={"unable": True})
     for facts, expected in ((node(), "it is about to start"), (unable, "this node can start nothing now")):
-        [found] = problems.vm_problems(facts, vm(), "")
+        [found] = problems.vm_problems(facts, vm())
         assert found.text == f"not running: {expected}"
 
 
@@ -167,7 +167,7 @@ def test_target_reports_a_resync_whose_end_the_source_has_missed(state: str) -> 
 def test_guest_whose_copies_are_disputed_is_not_about_to_start() -> None:
     refused = vm("StandAlone Primary/Unknown Outdated/Outdated r", ahead=True)
     for facts in (node(), node(Links(storage=False))):
-        choice, down = problems.vm_problems(facts, refused, "")
+        choice, down = problems.vm_problems(facts, refused)
         assert (choice.command, down.full_text) == (CHOOSE, "not running: it waits until you choose a copy")
 
 
@@ -175,7 +175,7 @@ def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_d
     """It has disconnected its disks on purpose, and returns in standby if it left in standby."""
     going = {"leaving": True, "standby": True}
     for facts in (node(me=going), node(peer=going)):
-        [found] = problems.vm_problems(facts, vm(f.ALONE, running=True), "")
+        [found] = problems.vm_problems(facts, vm(f.ALONE, running=True))
         assert (found.topic, found.command, found.advice) == ("apart", "", "")
     assert not any(one.command for one in problems.pair_problems(facts, decide(facts)))
 
@@ -186,10 +186,10 @@ def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_d
 ])
 def test_status_suggests_kc_adjust_for_disconnected_copies_and_names_the_node_to_run_it_on(
         line: str, peers: str | None, there: str) -> None:
-    [item] = problems.vm_problems(f.node(), f.vm(line, f.copy(peers), running=True), "")
+    [item] = problems.vm_problems(f.node(), f.vm(line, f.copy(peers), running=True))
     assert (item.topic, item.command, item.there) == ("apart", "kc-adjust -v web1", there)
 
 
 def test_peers_disk_does_not_count_as_down_while_its_report_may_be_late() -> None:
-    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=0.5), "")
+    [found] = problems.vm_problems(node(), vm(f.ALONE, running=True)._replace(drbd_age=0.5))
     assert found.topic == "apart"

@@ -2,9 +2,8 @@
 
 import pytest
 
-from kisscluster.cluster.decide.start_order import TURN
 from kisscluster.monitoring.log.events import BOOTS, Event
-from kisscluster.monitoring.log.summary import RUNS, summary
+from kisscluster.monitoring.log.summary import RUNS, TURN, summary
 from kisscluster.monitoring.log.wording import ALONE, FROZEN
 
 REQUEST, AGAIN, ANSWER = "start requested: x", "start requested: its disk is primary here", f"{ALONE}: y"

@@ -69,7 +69,7 @@ def test_lost_lan_is_reported_at_once_also_for_a_node_that_hands_its_guests_over
 
 
 def test_consequences_of_a_dead_peer_get_no_alarm_of_their_own() -> None:
-    apart = problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), "")
+    apart = problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True))
     assert [one.topic for one in apart] == ["apart"]
     assert list(alarms_for(node(f.DEAD), *apart)) == ["peer.node2"]
     assert list(alarms_for(node(), *apart)) == ["apart.web1"]

@@ -60,8 +60,8 @@ def test_notification_wraps_the_long_command_that_compares_the_nodes_files(confi
 
 @pytest.mark.parametrize("item", [
     problem("peer:card"),
-    *problems.vm_problems(f.node(f.SILENT), f.vm(f.CONSISTENT), "")[1:],
-    *problems.vm_problems(f.node(f.ISOLATED), f.vm(f.FROZEN, running=True), ""),
+    *problems.vm_problems(f.node(f.SILENT), f.vm(f.CONSISTENT))[1:],
+    *problems.vm_problems(f.node(f.ISOLATED), f.vm(f.FROZEN, running=True)),
     *problems.pair_problems(f.node(f.DEAD, fence=True, me_fence=True),
                             decide(f.node(f.DEAD, fence=True, me_fence=True))),
 ])

@@ -59,7 +59,7 @@ def test_log_with_a_guest_name_leaves_out_other_guests(pair: FakeNode) -> None:
     events = json.loads(pair.call("kc-log", "--json", "web2", *WHEN).stdout)["events"]
     assert {event["vm"] for event in events} == {"", "web2"}
     assert [event for event in events if event["vm"]] == [
-        {"time": 1797855150.5, "node": "node2", "vm": "web2", "text": "is started: it belongs here: x", "times": 1}]
+        {"time": 1797855150.5, "node": "node2", "vm": "web2", "text": "start requested: x", "times": 1}]
 
 
 def test_log_shows_only_the_requested_period(pair: FakeNode) -> None:

@@ -8,7 +8,6 @@ from kisscluster.base.journal import NOTICE
 from kisscluster.base.node_names import Names
 from kisscluster.monitoring.log import events
 from kisscluster.monitoring.log.summary import summary
-from kisscluster.monitoring.log.wording import reworded
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults
 from tests.scenario.sim.commands import SimCall, here
@@ -54,7 +53,7 @@ def shown(world):
     both = [event for pair in (NODES, NODES[::-1])
             for event in events.of_node(Names(*pair), journal(world, pair[0]), {})]
     texts = {}
-    for event in summary([reworded(event) for event in events.timeline(both, [], 0, world.now)]):
+    for event in summary(events.timeline(both, [], 0, world.now)):
         texts.setdefault(event.vm, []).append(re.sub(r"[\d.]+ s\b", "N s", event.text))
     return texts
 

@@ -137,7 +137,8 @@ class LiveGuest:
 
     def report_not_frozen(self, why: str) -> None:
         report = self.call.log if self.vm.freeze == "no" else self.call.warn  # what was asked for is no fallback
-        report(f"{self.vm.name}: not frozen (at_rest=no), so its disks are saved as after a power loss: {why}")
+        effect = "so its disks are saved as after a power loss"
+        report(f"{self.vm.name}: its file systems are not frozen (at_rest=no), {effect}: {why}")
 
     def freeze(self) -> bool:
         """Return False if the agent refuses. Raise Failure if it does not answer."""

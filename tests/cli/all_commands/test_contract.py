@@ -157,7 +157,7 @@ def test_dry_failover_prints_the_decision_and_the_reason_of_each_job(node: FakeN
     (job,) = [line for line in real.stderr.splitlines() if line.startswith("kc-failover: start web1: ")]
     decision, short_job = dry.stderr.splitlines()
     assert short_job == "kc-failover: start web1: it belongs here"
-    assert job == f"{short_job}: {decision.removeprefix('kc-failover: decision: home: ')}"
+    assert job == f"kc-failover: start web1: {decision.removeprefix('kc-failover: decision: home: ')}"
 
 
 @pytest.mark.parametrize(("scene", "status", "reason"), [

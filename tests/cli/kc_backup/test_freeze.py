@@ -305,7 +305,8 @@ def test_journal_and_restore_show_which_nightly_backup_was_not_frozen(node: Fake
         site.back_up()
         if refuses:
             line = journal.recv(4096, socket.MSG_DONTWAIT).decode()
-            assert line.startswith("<28>kc-backup: web1: not frozen") and line.endswith("the hook has failed")
+            assert line.startswith("<28>kc-backup: web1: its file systems are not frozen")
+            assert line.endswith("the hook has failed")
         site.stop()
         unconfirmed = node.call("kc-restore", "web1")
     assert unconfirmed.returncode == 107 and ("not frozen for this backup" in unconfirmed.stderr) == refuses

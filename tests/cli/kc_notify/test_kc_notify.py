@@ -216,6 +216,8 @@ def test_notification_is_logged_with_its_journal_priority(notifier: Notifier) ->
             subprocess.run(notifier.node.argv("kc-notify"), env=environment, stderr=stream, check=True)
         stream.seek(0)
         assert stream.read().startswith("<3>kc-notify: web1: not running")
+        stream.seek(0)
+        assert "\n<3>kc-notify:   Running on node2: web2\n" in stream.read(), "kc-log leaves out an indented line"
 
 
 def test_control_characters_from_the_peer_do_not_prevent_a_notification(notifier: Notifier) -> None:

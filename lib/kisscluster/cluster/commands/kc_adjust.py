@@ -84,7 +84,7 @@ def read_copy(call: Call, local: LocalNode, vm: VmFacts) -> None:
     call.write(local.run, Run.UNMET / vm.name, standing(volumes, local.state.has(Var.ARRIVING / vm.name)))
     if vm.me.ahead and vm.me.drbd is None and never_wrote_alone(volumes):
         # power failed between the marker and the first write: the peer must not think that it was overtaken
-        call.log(f"{vm.name}: no write followed the marker ahead: removing it")
+        call.log(f"{vm.name}: nothing was written here without the other copy")
         markers.drop_ahead(call, local, vm.name)
 
 

@@ -172,7 +172,7 @@ def short_reason(action: Action, decision: Decision) -> str:
     """The reason without the decision, which a dry run has just printed."""
     if action.verb in (Verb.SEND, Verb.STOP, Verb.LATE, Verb.RETRY) and action.reason.startswith(decision.reason):
         return f"it must leave{action.reason.removeprefix(decision.reason)}"
-    return action.reason.removesuffix(f": {decision.reason}")
+    return "it belongs here" if action.verb == Verb.START and action.reason == decision.reason else action.reason
 
 
 def log_plan(call: Call, local: LocalNode, decision: Decision, summary: str, actions: list[Action]) -> None:
@@ -184,7 +184,7 @@ def log_plan(call: Call, local: LocalNode, decision: Decision, summary: str, act
         if call.dry or action.verb != Verb.WAIT:  # update_marks logs these once
             # the peer answers a claim within a second; otherwise another message follows
             level = journal.DEBUG if action.claims else 0
-            reason = short_reason(action, decision) if call.dry else action.reason
+            reason = short_reason(action, decision) if call.dry else journal.with_key(action.reason, action.key)
             call.log(f"{action.verb} {action.vm}: {reason}", level)
 
 

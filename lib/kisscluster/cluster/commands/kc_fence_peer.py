@@ -56,7 +56,7 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
         if not mark_ahead(call, local, vm):
             return DrbdAnswer.REFUSED if promoting else Step.WAIT
         why = "only this copy is current" if before.me.ahead else REASONS[code]
-        call.syslog(f"{vm.name}: continues without the other copy: {why}")
+        call.syslog(journal.with_key(f"{vm.name}: its disk continues without the other copy: {why}", journal.ALONE))
     if code == Step.OVER and before.has_several_volumes:
         from kisscluster.cluster.act.reconnected import resync_skipped  # frozen writes must not wait for its import
 
@@ -99,10 +99,11 @@ def work(call: Call) -> int:
         mine = facts.me.drbd
         promoting = fence_peer.is_promoting(facts)
         with call.locked(Lock.HANDLER.of(name), LOCK_TIMEOUT):
-            is_connected = mine is not None and mine.connected
-            level = journal.DEBUG if promoting or is_connected else journal.WARNING
-            text = "DRBD asks for its promotion" if promoting else "its writes are frozen until DRBD has an answer"
-            call.syslog(f"{name}: {text}: {mine}", level)
+            question = "for its promotion" if promoting else "whether it may continue"
+            call.syslog(f"{name}: DRBD asks {question}: {mine}", journal.DEBUG)
+            if not (promoting or (mine and mine.connected)):
+                frozen = f"{name}: its writes are frozen: the other copy is unreachable"
+                call.syslog(journal.with_key(frozen, journal.FROZEN))
             code = until_answered(call, local, vm, promoting)
         if not promoting:
             call.remove(local.run, Run.CLAIM / name)

@@ -3,6 +3,7 @@
 from enum import StrEnum
 from typing import NamedTuple
 
+from kisscluster.base.journal import AGAIN
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
@@ -99,12 +100,12 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     mine = vm.me.drbd
     out = []
     if only_copy(node, vm) and not vm.me.ahead:
-        out.append(Action(Verb.AHEAD, vm.name, "its writes reach only the copy on this node"))
+        out.append(Action(Verb.AHEAD, vm.name, "its disk continues without the other copy"))
     if vm.me.ahead and is_mirrored(node, vm):
         why = "both copies are the same again" if vm.me.same else "the peer's copy is the newer one"
         out.append(Action(Verb.MIRRORED, vm.name, why))
     elif both_ahead(vm):
-        out.append(Action(Verb.MIRRORED, vm.name, "the peer is ahead, and this copy may not be"))
+        out.append(Action(Verb.MIRRORED, vm.name, "the peer may have the newer copy"))
     if vm.split and vm.me.same and vm.peer.same:
         out.append(Action(Verb.RESOLVED, vm.name, "both copies are the same again"))
     waits = decision.kind == Share.HOLD and node.alive  # a peer that returns gets a new attempt
@@ -198,12 +199,13 @@ def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if migrates or vm.down or disk_unusable:
         return []
     if vm.primary:
-        return [Action(Verb.START, vm.name, "its disk is primary here")] if awaits_guest(decision, node, vm) else []
+        again = Action(Verb.START, vm.name, "its disk is primary here", key=AGAIN)
+        return [again] if awaits_guest(decision, node, vm) else []
     peer_has_it = node.alive and (vm.peer_primary or vm.peer.off)
     if not wanted(decision, node, vm) or node.stale or peer_has_it:
         return []
     if may_promote(node, vm):
-        return [Action(Verb.START, vm.name, f"it belongs here: {decision.reason}")]
+        return [Action(Verb.START, vm.name, decision.reason)]
     found = verdict(node, vm)
     return [Action(Verb.ASK, vm.name, found.reason, found.kind == Promotion.CLAIM)]
 

@@ -1,7 +1,7 @@
 """Turn journal entries into events for administrators, one per line.
 
-Text from a guest or the peer is untrusted, so the guest of an event is taken from journald's own fields. Journals also
-hold lines of older releases: match keywords, not sentences.
+Text from a guest or the peer is untrusted, so the guest of an event is taken from journald's own fields. What a line
+means is taken from its verb or its key, never from its sentence.
 """
 
 import re
@@ -9,7 +9,8 @@ from collections.abc import Iterable, Mapping
 from math import inf
 from typing import NamedTuple
 
-from kisscluster.base.journal import PEER_SILENT, PROMOTED, STARTING_QEMU
+from kisscluster.base.decision_reasons import CONFIG_DIFFERS
+from kisscluster.base.journal import PEER_SILENT, PROMOTED, STARTING_QEMU, split_key
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Run
@@ -18,6 +19,7 @@ from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.migration.protocol import DECLINED, MOVED, STAYS
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share
+from kisscluster.monitoring.log.old_lines import with_todays_key
 
 Entry = Mapping[str, str]  # a journal entry's fields
 
@@ -25,8 +27,8 @@ Entry = Mapping[str, str]  # a journal entry's fields
 STARTED, STOPPED = "39f53479d3a045ac8e11786248231fbf", "9d1aaa27d60140bd96365438aad20286"
 ENDED, FAILED = "7ad2d189f7e94e70a38c781354912448", "d9b373ed55a64feb8242e02dbe79a49c"
 SHUTDOWN = "multi-user.target"  # stops first when a node shuts down
-DRILL_UNIT, DIFFERS = "kc-drill.service", "the nodes' configuration differs"
-BOOTS = "the node boots"
+DRILL_UNIT = "kc-drill.service"
+BOOT, DECISION, RUNS = "boot", "decision", "runs"  # keys of events, beside the verbs and those of base/journal.py
 
 REPEAT_WINDOW = 300.0  # seconds within which an identical line counts as a repetition
 DRILL_CLEANUP = 15.0  # seconds by which the peer may remove the drill's guest later
@@ -41,22 +43,19 @@ DECISIONS: dict[str, str] = {
     Share.NONE: "no guest belongs here",
     Share.HOLD: "guests stay where they are",
 }
-ACTIONS = {
-    Verb.START: "is started: ",
-    Verb.STOP: "is shut down: ",
-    Verb.SEND: "is to move to the peer: ",
-    Verb.LATE: "stays for now: ",
-    Verb.TAKE: "is to move here: ",
-    Verb.ASK: "waits: ",
-    Verb.AHEAD: "",
-    Verb.MIRRORED: "",
-    Verb.RESOLVED: "",
-    MOVED: "has moved ",
-    STAYS: "stays here: ",
-    DECLINED: "does not move here: ",
+# The verbs that are shown. Their reason is the event's cause, is left out, or is the whole text
+ACTIONS: dict[str, str] = {
+    Verb.START: "start requested",
+    Verb.STOP: "shutting down",
+    Verb.SEND: "migrating to the peer",
+    Verb.LATE: "stays for now",
+    Verb.ASK: "waits",
+    STAYS: "not migrated",
+    DECLINED: "incoming migration aborted",
 }
+WITHOUT_CAUSE: dict[str, str] = {Verb.TAKE: "migrating from the peer", MOVED: "migrated live to the peer"}
+MARKERS = (Verb.AHEAD, Verb.MIRRORED, Verb.RESOLVED)
 ACTION = re.compile(r"([a-z]+) ([^ :]+): (.*)")  # how kc-failover and kc-migrate log an action
-CONTEXT = re.compile(r"(May run|Now running|Running) on |\S+ had announced a ")  # a notification's further lines
 DEBUG_PRIORITY = "7"
 # QEMU prints this at each backup and snapshot, whose receiver accepts writes of any size
 HARMLESS = "warning: The target block device doesn't provide information about the block size"
@@ -76,8 +75,23 @@ class Event(NamedTuple):
     time: float
     node: str
     vm: str
-    text: str
+    what: str
+    cause: str = ""
+    key: str = ""  # empty unless summary.py needs it
     times: int = 1
+
+    @property
+    def text(self) -> str:
+        return f"{self.what}: {self.cause}" if self.cause else self.what
+
+
+class Line(NamedTuple):
+    """What one journal entry says. Without `what`, it is of no interest."""
+
+    vm: str = ""
+    what: str = ""
+    cause: str = ""
+    key: str = ""
 
 
 class Boot(NamedTuple):
@@ -101,6 +115,11 @@ def _translate(table: Iterable[tuple[str, str]], text: str, otherwise: str) -> s
     return otherwise
 
 
+def _about(text: str) -> Line:
+    match = ABOUT.fullmatch(text)
+    return Line(match[1], match[2]) if match and match[1] not in ("systemctl", "bug") else Line("", text)
+
+
 class Node:
     """One node's journal, entry by entry."""
 
@@ -111,8 +130,7 @@ class Node:
         self.fresh = False  # the heartbeat has started since the last decision
         self.time, self.drill_ends = 0.0, -inf  # of the current entry; when both nodes have cleaned up
 
-    def event(self, entry: Entry) -> tuple[str, str]:
-        """Return the guest and the text. An empty text means that the entry is of no interest."""
+    def event(self, entry: Entry) -> Line:
         self.time = int(entry["__REALTIME_TIMESTAMP"]) / 1e6
         text, unit = entry.get("MESSAGE", ""), entry.get("_SYSTEMD_UNIT", "")
         if entry.get("_TRANSPORT") == "kernel":
@@ -120,61 +138,69 @@ class Node:
         if entry.get("_PID") == "1":
             return self._systemd(entry.get("MESSAGE_ID", ""), entry.get("UNIT", ""), entry.get("UNIT_RESULT", ""))
         if text == PEER_SILENT or text.endswith((PROMOTED, STARTING_QEMU)):
-            return "", ""
+            return Line()
         if guest := GUEST.fullmatch(unit):  # ignore its identifier, which QEMU could forge
-            return guest[1], self._guest(text, guest[1])
+            return Line(guest[1], self._guest(text, guest[1]))
         program = entry.get("SYSLOG_IDENTIFIER", "")
         is_trusted = entry.get("_UID") == "0" or unit == "kc-heartbeat.service"
         if not (program.startswith("kc-") and is_trusted):
-            return "", ""
+            return Line()
         if program == "kc-typed" and unit == DRILL_UNIT:  # nobody has typed the drill's kc-migrate
-            return "", ""
+            return Line()
         match = re.match(r"(kc-[a-z-]+): ", text)  # kc-leave.service runs several
         if match and (match[1] != DRILL_GUEST or program == "kc-drill"):  # the drill's guest has its command's name
             program, text = match[1], text[match.end() :]
         if entry.get("PRIORITY") == DEBUG_PRIORITY:
-            return "", ""
-        vm, text = self._command(program, text)
-        return vm, text if program == "kc-typed" else self.names.put(text)
+            return Line()
+        if program == "kc-typed":
+            return self._typed(text)
+        line = self._command(program, *split_key(with_todays_key(program, text)))
+        return line._replace(what=self.names.put(line.what), cause=self.names.put(line.cause))
 
-    def _command(self, program: str, text: str) -> tuple[str, str]:
+    def _typed(self, text: str) -> Line:
+        """A user's words get no names, and have no key."""
+        line = _about(text)
+        self.moving.discard(line.vm)
+        return line
+
+    def _command(self, program: str, text: str, key: str) -> Line:
         if match := re.fullmatch(r"decision: (\w+): (.*)", text):
             fresh, self.fresh = self.fresh, False
             is_first_hold = fresh and match[1] == Share.HOLD
-            is_due_to_drill = self.time < self.drill_ends and match[2] == DIFFERS  # only one node has its guest
+            is_due_to_drill = self.time < self.drill_ends and match[2] == CONFIG_DIFFERS  # only one node has its guest
             if is_first_hold or is_due_to_drill:
-                return "", ""
-            return "", f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
-        if program == "kc-notify" and CONTEXT.match(text):
-            return "", ""
+                return Line()
+            return Line("", DECISIONS.get(match[1], match[1]), match[2], DECISION)
+        if program == "kc-notify" and text.startswith(" "):  # a notification's further lines
+            return Line()
         if program in ("kc-failover", "kc-migrate") and (match := ACTION.fullmatch(text)):
-            return match[2], self._action(*match.groups())
-        match = ABOUT.fullmatch(text) if program != "kc-heartbeat" else None  # its prefixes name networks
-        vm, text = match.groups() if match and match[1] not in ("systemctl", "bug") else ("", text)
-        if program == "kc-typed":
-            self.moving.discard(vm)
-        return vm, text
+            line = self._action(*match.groups())
+        else:
+            line = Line("", text) if program == "kc-heartbeat" else _about(text)  # its prefixes name networks
+        return line._replace(key=key or line.key)
 
-    def _action(self, verb: str, vm: str, why: str) -> str:
+    def _action(self, verb: str, vm: str, why: str) -> Line:
         if verb in (Verb.TAKE, MOVED, DECLINED):
             self.moving.add(vm)
         elif verb in (Verb.START, STAYS):
             self.moving.discard(vm)
-        return ACTIONS[verb] + why if verb in ACTIONS else ""
+        if verb in ACTIONS:
+            return Line(vm, ACTIONS[verb], why, verb)
+        return Line(vm, why if verb in MARKERS else WITHOUT_CAUSE.get(verb, ""), key=verb)
 
-    def _systemd(self, what: str, unit: str, result: str) -> tuple[str, str]:
+    def _systemd(self, what: str, unit: str, result: str) -> Line:
         guest = GUEST.fullmatch(unit)
         self.fresh |= what == STARTED and unit == "kc-heartbeat.service"
         if unit == DRILL_UNIT:
             self.drill_ends = inf if what == STARTED else self.time + DRILL_CLEANUP
         if guest is None:
             ours_failed = what == FAILED and re.match(r"kc-[a-z-]+\.", unit)
-            return "", f"{unit} failed: {result}" if ours_failed else ""
+            return Line("", f"{unit} failed: {result}" if ours_failed else "")
         text = {STARTED: "runs", ENDED: "has ended", FAILED: f"failed: {result}"}.get(what, "")
         if text and guest[1] in self.moving:  # the migration's own lines are more useful
             self.moving.remove(guest[1])
             text = ""
-        return guest[1], f"its QEMU {text}" if text else ""
+        return Line(guest[1], f"its QEMU {text}" if text else "", key=RUNS if what == STARTED else "")
 
     def _guest(self, text: str, vm: str) -> str:
         """Our commands also log in the guest's unit, but only about that guest."""
@@ -183,21 +209,21 @@ class Node:
         output = text.removeprefix("qemu-system-x86_64: ")
         return f"its QEMU reports: {output}" if output.strip() and HARMLESS not in output else ""
 
-    def _kernel(self, text: str) -> tuple[str, str]:
+    def _kernel(self, text: str) -> Line:
         match = DISK.fullmatch(text)
         if match is None:
-            return "", ""
-        return match[2] or self.disks.get(int(match[1]), f"drbd{match[1]}"), _translate(KERNEL, match[3], "")
+            return Line()
+        return Line(match[2] or self.disks.get(int(match[1]), f"drbd{match[1]}"), _translate(KERNEL, match[3], ""))
 
 
 def of_node(names: Names, entries: Iterable[Entry], disks: Mapping[int, str]) -> list[Event]:
     """The events of one node, in journal order. Consecutive repetitions within a short time are counted."""
     reader, out, last = Node(names, disks), list[Event](), dict[str, tuple[int, float]]()
     for entry in entries:
-        vm, text = reader.event(entry)
-        if not text:
+        line = reader.event(entry)
+        if not line.what:
             continue
-        event = Event(int(entry["__REALTIME_TIMESTAMP"]) / 1e6, names.me, one_line(vm), one_line(text))
+        event = Event(reader.time, names.me, one_line(line.vm), one_line(line.what), one_line(line.cause), line.key)
         index, before = last.get(event.vm, (-1, 0.0))
         if index >= 0 and out[index].text == event.text and event.time - before < REPEAT_WINDOW:
             out[index] = out[index]._replace(times=out[index].times + 1)
@@ -213,7 +239,7 @@ def of_boots(node: str, boots: Iterable[Boot], entries: Iterable[Entry]) -> list
     planned = {e.get("_BOOT_ID") for e in entries if e.get("UNIT") == SHUTDOWN and e.get("MESSAGE_ID") == STOPPED}
     out = []
     for boot in boots:
-        out.append(Event(boot.first, node, "", BOOTS))
+        out.append(Event(boot.first, node, "", "the node boots", key=BOOT))
         if not boot.runs:
             why = (
                 "the node has shut down"

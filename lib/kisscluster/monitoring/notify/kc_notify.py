@@ -124,7 +124,7 @@ def send(call: Call, local: LocalNode, batch: list[Message], news: dict[str, Sen
     """Log the messages, call the hooks and record the results. Return false if a hook failed."""
     for message in batch:
         if not fresh.isdisjoint(message.cause.keys):
-            for line in (as_value(str(message)), *message.more):
+            for line in (as_value(str(message)), *(f"  {more}" for more in message.more)):  # kc-log leaves those out
                 call.log(line, message.cause.level)
     reasons: dict[str, None] = {}
     for message, ends in zip(batch, deliver(call, local, batch), strict=True):

@@ -44,15 +44,15 @@ def test_recorded_journal_is_read_as_one_boot_with_its_decisions_guest_starts_an
     assert len(found) == len(REAL.splitlines()) - 1
     assert [(event.vm, event.text) for event in events.of_node(NAMES, found, {})] == [
         ("", "mlockall: Cannot allocate memory"),
-        ("web1", "is started: it belongs here: both nodes are well"),
+        ("web1", "start requested: both nodes are well"),
         ("web1", "its QEMU runs"),
         ("", "each guest belongs on its home node: both nodes are well"),
         ("", "each guest belongs on its home node: the nodes' configuration differs"),
-        ("shop", "is started: it belongs here: the nodes' configuration differs"),
+        ("shop", "start requested: the nodes' configuration differs"),
         ("shop", "its QEMU runs"),
         ("", "each guest belongs on its home node: both nodes are well"),
         ("shop", "DRBD asks, writes are frozen: Connected Primary/Secondary UpToDate/UpToDate r"),
-        ("shop", "is shut down: a person stopped it"),
+        ("shop", "shutting down: a person stopped it"),
         ("shop", "did not shut down within 1 s, ending it"),
         ("shop", "its QEMU has ended"),
     ]
@@ -70,15 +70,17 @@ def test_log_shows_failovers_as_on_hold_after_a_node_stalls_but_not_after_kc_hea
 @pytest.mark.parametrize(("entry", "line"), [
     (logged("kc-leave", "kc-quorum: decision: none: this node is leaving"),
      ": no guest belongs here: node1 is leaving"),
-    (logged("kc-failover", "kc-failover: stop web1: a person stopped it"), "web1: is shut down: a person stopped it"),
+    (logged("kc-failover", "kc-failover: stop web1: a person stopped it"), "web1: shutting down: a person stopped it"),
     (logged("kc-failover", "kc-failover: web1: ahead: /var: No space left"), "web1: ahead: /var: No space left"),
     (logged("kc-failover", "kc-failover: systemctl: Connection refused"), ": systemctl: Connection refused"),
     (logged("kc-fence-peer", "web1: the peer continued without this node: resetting it"),
      "web1: node2 continued without node1: resetting it"),
-    (logged("kc-migrate", 'stays web1: QEMU gave "the peer"'), 'web1: stays here: QEMU gave "the peer"'),
+    (logged("kc-migrate", 'stays web1: QEMU gave "the peer"'), 'web1: not migrated: QEMU gave "the peer"'),
     (logged("kc-typed", "typed by eva: logger 'this node'"), ": typed by eva: logger 'this node'"),
     (by_guest("qemu-system-x86_64: reset by the peer"), "web1: its QEMU reports: reset by the peer"),
     (logged("kc-typed", "web1: typed by eva: kc-vm-stop web1"), "web1: typed by eva: kc-vm-stop web1"),
+    (logged("kc-fence-peer", "web1: in any words [frozen]"), "web1: in any words"),
+    (logged("kc-typed", "web1: typed by eva: kc-vm-stop web1 [turn]"), "web1: typed by eva: kc-vm-stop web1 [turn]"),
     (logged("kc-typed", "typed by eva: kc-standby on"), ": typed by eva: kc-standby on"),
     (by_guest("kc-vm-stop: web1: did not shut down within 120 s, ending it"),
      "web1: did not shut down within 120 s, ending it"),
@@ -128,15 +130,16 @@ def test_log_replaces_control_characters_in_an_event_and_limits_its_length() -> 
 def test_migration_is_not_shown_as_a_start_or_a_stop() -> None:
     runs, ended = by_systemd(STARTED, "kc-vm@web1.service"), by_systemd(ENDED, "kc-vm@web1.service")
     moved = logged("kc-migrate", "kc-migrate: moved web1: to the peer while running")
-    assert shown(moved, ended) == ["web1: has moved to node2 while running"]
+    assert shown(moved, ended) == ["web1: migrated live to node2"]
     take = logged("kc-failover", "kc-failover: take web1: live migration from the peer")
-    taken = "web1: is to move here: live migration from node2"
+    taken = "web1: migrating from node2"
     assert shown(take, runs, ended) == [taken, "web1: its QEMU has ended"]
-    start = logged("kc-failover", "kc-failover: start web1: it belongs here: x")
-    assert shown(moved, start, runs)[1:] == ["web1: is started: it belongs here: x", "web1: its QEMU runs"]
+    start = logged("kc-failover", "kc-failover: start web1: x")
+    assert shown(moved, start, runs)[1:] == ["web1: start requested: x", "web1: its QEMU runs"]
     declined = logged("kc-migrate", "kc-migrate: declined web1: the disks are not connected")
     killed = by_systemd(FAILED, "kc-vm@web1.service", UNIT_RESULT="signal")
-    assert shown(take, runs, declined, killed) == [taken, "web1: does not move here: the disks are not connected"]
+    aborted = "web1: incoming migration aborted: the disks are not connected"
+    assert shown(take, runs, declined, killed) == [taken, aborted]
 
 
 def test_journal_lines_of_an_older_kisscluster_version_are_shown_unchanged() -> None:
@@ -195,5 +198,5 @@ def test_log_keeps_the_drills_own_messages_apart_from_those_about_its_test_guest
 
 
 def test_further_lines_of_a_notification_are_no_events() -> None:
-    lines = ["node2 is dead", "May run on node2: web2", "Running on node1: web1"]
+    lines = ["node2 is dead", "kc-notify:   in any words"]
     assert shown(*(logged("kc-notify", line) for line in lines)) == [": node2 is dead"]

@@ -111,5 +111,5 @@ def _handover_step(phase: Phase, facts: Facts, seconds: float) -> State:
     if awaits_demotion(facts.vm) and not facts.interrupted:
         return State(Step.WAIT, Phase.BLOCKED)
     if phase is Phase.ARRIVED and seconds > DONE_TIMEOUT:
-        return _discard(Reason(Cause.OTHER, "it was not handed over in time"))
+        return _discard(Reason(Cause.OTHER, "the switchover timed out"))
     return State(Step.WAIT, Phase.ARRIVED)

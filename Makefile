@@ -45,7 +45,7 @@ test: deps-test      ## after each change: linters, decisions, commands, the rel
 test-long: deps-lab  ## the slower tests, real faults on containers, and KVM on the real DRBD
 	@$(module) tests.runner long
 
-worlds: deps         ## before a release; takes hours. PART=NAME selects one part, and AFRESH=1 repeats what has passed
+worlds: deps         ## before a release, for its changes; takes hours. PART=NAME or all selects parts, AFRESH=1 repeats what has passed
 	@$(module) tests.runner worlds $(selection)
 
 rare: deps           ## the rare cases that `make worlds` leaves out, with the same options

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.lab.build import CHECKOUT
 
 FILES = ("pyproject.toml", ".gitignore", "tests/conftest.py", "tests/lab/build.py", "tests/lab/history.py",
-         "tests/lab/host.py", "tests/lab/progress.py")
+         "tests/lab/host.py", "tests/lab/package.py", "tests/lab/progress.py")
 
 
 def create(top: Path) -> None:

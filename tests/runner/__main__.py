@@ -11,8 +11,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 
 from tests.lab import host
-from tests.runner import targets, worlds
-from tests.runner.part import LOGS, Lane, Part
+from tests.runner import changes, targets, worlds
+from tests.runner.part import LOGS, Lane, Part, collect
 from tests.runner.result import Outcome
 
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
@@ -136,8 +136,16 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     return not failed and not broken
 
 
+def selected(target: str, name: str | None) -> dict[str, list[str]]:
+    """The tests by file. `name` is a part, or "all". Without it, `worlds` follows the changes, and `rare` takes all."""
+    tests = collect(worlds.MARKS[target])
+    if name is None and target == "worlds":
+        return {file: tests[file] for file in changes.choose(tests)}
+    return {file: tests[file] for file in tests if name in (None, "all", worlds.named_part(file))}
+
+
 def run(target: str, name: str | None = None, afresh: bool = False) -> int:
-    parts = targets.long() if target == "long" else worlds.remaining(target, name, afresh)
+    parts = targets.long() if target == "long" else worlds.remaining(target, selected(target, name), afresh)
     if not parts:
         return 0
     if reason := host.obstacle("containers"):  # they need the most
@@ -160,7 +168,7 @@ def interrupt(*_: object) -> None:
 def main(*words: str) -> int:
     parser = argparse.ArgumentParser(prog="tests.runner", description=__doc__)
     parser.add_argument("target", choices=["long", *worlds.MARKS])
-    parser.add_argument("--part", choices=worlds.NAMED, help="of `worlds` or `rare`")
+    parser.add_argument("--part", choices=[*worlds.NAMED, "all"], help="of `worlds` or `rare`")
     parser.add_argument("--afresh", action="store_true", help="forget which of these tests have passed")
     options = parser.parse_args(words)
     LOGS.mkdir(parents=True, exist_ok=True)

@@ -87,7 +87,7 @@ def test_interrupted_test_run_leaves_no_process_and_resumes_where_it_stopped(che
     assert (checkout.build / "tidied").exists()
     (checkout.build / "b.hangs").unlink()
     assert checkout.run() == ["b", "c [::] d"]
-    assert checkout.output.startswith("1 of 3 tests have passed")
+    assert checkout.output.startswith("All parts run, because ") and "\n1 of 3 tests have passed" in checkout.output
 
 
 def test_make_worlds_repeats_only_failed_tests_unless_the_sources_change_or_afresh_is_given(checkout: Checkout) -> None:
@@ -96,7 +96,7 @@ def test_make_worlds_repeats_only_failed_tests_unless_the_sources_change_or_afre
     assert checkout.run(expect=1) == ["a", "b"]
     (checkout.build / "a.fails").unlink()
     assert checkout.run() == ["a"]
-    assert checkout.run() == [] and checkout.output.startswith("2 of 2 tests have passed")
+    assert checkout.run() == [] and "\n2 of 2 tests have passed" in checkout.output
     assert checkout.run("--afresh") == ["a", "b"]
     for page in ("README.md", "docs/new.md", "man/kc-new.8"):
         checkout.write(page, "")
@@ -112,6 +112,7 @@ def test_named_part_runs_and_forgets_only_its_own_tests(checkout: Checkout) -> N
     assert checkout.run() == ["b"]
     assert checkout.run("--part", "containers", "--afresh") == ["a"]
     assert checkout.run() == []
+    assert sorted(checkout.run("--part", "all", "--afresh")) == ["a", "b"] and "All parts" not in checkout.output
 
 
 def test_make_worlds_repeats_a_whole_file_of_dependent_tests_if_one_of_them_failed(checkout: Checkout) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from tests.lab import build
@@ -76,9 +76,8 @@ def named_part(file: str) -> str:
     return next(name for name, pattern in NAMED.items() if re.search(pattern, file))
 
 
-def remaining(target: str, name: str | None = None, afresh: bool = False) -> list[part.Part]:
-    """One pytest for each file. Those that run alone come last. `name`: one of NAMED."""
-    files = {file: tests for file, tests in part.collect(MARKS[target]).items() if name in (None, named_part(file))}
+def remaining(target: str, files: Mapping[str, list[str]], afresh: bool = False) -> list[part.Part]:
+    """One pytest for each file. Those that run alone come last. `files` has the names of each file's tests."""
     if afresh:
         forget(target, files)
     known, parts, total, count = passed(), [], 0, 0

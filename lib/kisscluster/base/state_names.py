@@ -113,7 +113,7 @@ class Run:
     PROGRESS = RunFolder("local/progress").by("steering")  # for kc-status on either node
     BUSY = RunFolder("busy").by("steering")  # the guest writes so fast that it may get a long pause
     PLANNED = RunFolder("planned").by("flags steering")  # kc-failover has requested it; the guest's rate of writing
-    MISSED = RunFolder("local/missed").by("context")  # why the last migration failed
+    MISSED = RunFolder("local/missed").by("context")  # why the last migration failed: "DECISION CAUSE: TEXT"
     FAILURES = RunFolder("failures").by("context")  # how often a migration has failed in a row
     MOVED_AWAY = RunFolder("local/kept").by("kc_migrate")  # a person has moved the guest, so it gets no failback
     STAYS_PAUSED = RunFolder("local/paused").by("send")  # the receiver must not resume this guest
@@ -295,9 +295,6 @@ class Var:
     DEFINITIONS = VarFolder("definitions.git").by("definition_history")  # this node's repository of them
 
 
-LEFTOVERS = " since the first comparison"  # ends a value of Past.COMPARE if those blocks were never seen equal
-
-
 class Past:
     """The records of each guest's nightly jobs, below Var.PAST. Each has a time and a text."""
 
@@ -317,6 +314,7 @@ class Past:
     PROVE_FAILED = RecordKind("prove.failed")  # why the job last failed
     PROVE_BAD = RecordKind("prove.bad")  # when it last did not boot
     PROVE_READ = RecordKind("prove.read")  # when its newest backup was last read whole; a text is why that failed
+    PROVE_ROOM = RecordKind("prove.room")  # why the scratch folder was last too small for the nightly test
     PROVE_LONG = RecordKind("prove.long")  # when the next backup last cut off a long read
 
     COMPARE = RecordKind("compare")  # the last result: of a whole comparison, of a part that differs, or of a repair

@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from kisscluster.backup.nightly import comparisons, job_history
+from kisscluster.backup.nightly.job_failure import NOT_COMPARED
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_record import CompareRecord, note_result
+from kisscluster.backup.verify.compare_result import EQUAL, Result
 from kisscluster.backup.verify.compare_rules import LogReport, Portion
 from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
@@ -17,7 +19,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state_names import LEFTOVERS, Lock, Past, Run
+from kisscluster.base.state_names import Lock, Past, Run
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import (
@@ -174,7 +176,7 @@ class Comparison:
             took = clock.monotonic() - begun
             interruptions = 0 if outcome.whole else interruptions + 1
             if interruptions > MAX_INTERRUPTIONS:
-                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not compared: DRBD does not finish: see dmesg")
+                raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: {NOT_COMPARED}: DRBD does not finish: see dmesg")
             if outcome.whole:
                 yield part, outcome.differing
                 rest = parts[0]._replace(start=part.end)
@@ -225,10 +227,10 @@ def lock_pair(call: Call, local: LocalNode, name: str) -> None:
 def prepare(call: Call, local: LocalNode, vm: Vm) -> Comparison:
     """Raise Failure if no comparison can begin now."""
     if (node := facts_of(local, vm)[0]).missing:
-        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: {node.why_unheard}")
+        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {NOT_COMPARED}: {node.why_unheard}")
     comparison = Comparison(call, local, vm)
     if why := comparison.refusal_for_now():
-        raise Failure(Exit.AGAIN, f"{vm.name}: not compared: {why}")
+        raise Failure(Exit.AGAIN, f"{vm.name}: {NOT_COMPARED}: {why}")
     return comparison
 
 
@@ -251,7 +253,8 @@ def exclusive(comparison: Comparison) -> Iterator[Undo]:
     with call.locked(Lock.COMPARE, 0), Undo(clean_up_all) as undo:
         lock_pair(call, local, vm.name)
         if not comparison.ready and (on_peer := comparison.unset_on_peer()).status:
-            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: ssh {local.config.peer.name}: {on_peer.message}")
+            why = f"ssh {local.config.peer.name}: {on_peer.message}"
+            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {NOT_COMPARED}: {why}")
         yield undo
 
 
@@ -271,7 +274,7 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
     if record.leftovers:
         call.error(f"{vm.name}: its first comparison stopped at blocks that differ, probably old data: see kc-status")
     elif blocks:
-        call.error(f"{vm.name}: its two copies differ: {record.text}")
+        call.error(f"{vm.name}: its two copies differ: {record.found}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
 
@@ -334,7 +337,7 @@ def repair_leftovers(call: Call, local: LocalNode, vm: Vm) -> int:
 
 def report_repair(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.dry:
-        note_result(call, local, vm.name, compare_rules.EQUAL, "repaired")
+        note_result(call, local, vm.name, EQUAL, "repaired")
     if comparisons.progress(local, vm.name):
         call.log(f"{vm.name}: the comparison is unfinished, and may find more differences")
     call.answer(vm=vm.name, same=True, differing=0)
@@ -357,7 +360,7 @@ def work(call: Call) -> int:
     if not call.options.mend:
         return run(call, local, vm)
     result = job_history.read(local, Past.COMPARE, vm.name)
-    if result and result.text.endswith(LEFTOVERS):
+    if result and Result.parse(result.text).leftovers:
         return repair_leftovers(call, local, vm)
     return repair_marked(call, local, vm)
 

@@ -1,6 +1,8 @@
 """The commands keep a guest's volumes together. tests/virtual plays the same on the kernel."""
 
+import os
 import subprocess
+import time
 
 import pytest
 
@@ -217,8 +219,9 @@ def test_freeze_of_an_incomplete_copy_counts_until_the_copies_are_in_sync(node):
     node.volume_states("web1", FAILED, PRIMARY, oos=4)
     node.call("kc-housekeeping")
     assert changes(node) == ["disconnect web1", "connect web1"]
-    for marked in (0, 4):  # in sync, and then a comparison finds a difference
+    for marked, age in ((0, 3600), (4, 0)):  # long since in sync, and then a comparison finds a difference
         node.volume_states("web1", PRIMARY, PRIMARY, oos=marked)
+        os.utime(node.run / "drbd/web1", (time.time() - age,) * 2)
         node.call("kc-housekeeping")
         assert changes(node) == []
 

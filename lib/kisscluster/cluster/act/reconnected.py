@@ -37,8 +37,8 @@ def _may_have_waiting_requests(disk: Drbd | None) -> bool:
 
 def finish_reconnects(call: Call, local: LocalNode) -> None:
     """No fence handler waits for an incomplete copy, and that of a whole one may have ended too early."""
-    recent = {name: disk for name, disk in kernel.read().items()
-              if disk.has_several_volumes and (local.run.age(Run.DRBD / name) or 0.0) < RECENT}
+    recent = {name: disk for name, disk in kernel.read().items() if disk.has_several_volumes
+              and ((local.run.age(Run.DRBD / name) or 0.0) < RECENT or local.run.has(Run.FROZE / name))}
     lacking = kernel.out_of_sync() if recent else {}
     for name, disk in recent.items():
         if _may_have_waiting_requests(disk) or (disk.connected and lacking.get(name) and kernel.marked_volumes(name)):

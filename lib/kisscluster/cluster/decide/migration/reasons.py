@@ -23,7 +23,7 @@ class Cause(StrEnum):
 CAUSES_IN_0_10 = {
     Cause.LINK: ("the peer is silent", "the disks are not connected any more"),
     Cause.PASSING: ("the target node cannot run it now", "it no longer has to leave", "it waits for its disk",
-                    "kc-heartbeat"),
+                    "kc-heartbeat", "it is too busy to migrate without being slowed down;"),
     Cause.BUSY: ("it is too busy to migrate without being slowed down",),
     Cause.HELD: ("its disk is held open by",),
     Cause.TRANSFER: ("it took too long", "QEMU reports"),
@@ -47,7 +47,8 @@ class Reason(NamedTuple):
         return self.cause is Cause.TRANSFER
 
     def extended(self, text: str) -> "Reason":
-        return self._replace(text=f"{self.text}; {text}")
+        """With a further fault, the guest is no longer merely busy."""
+        return Reason(Cause.PASSING if self.cause is Cause.BUSY else self.cause, f"{self.text}; {text}")
 
     @classmethod
     def parse(cls, word: str, text: str) -> "Reason | None":

@@ -3,8 +3,8 @@
 import pytest
 
 from kisscluster.cluster.decide.migration.protocol import declined, declining
-from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, Cause, Reason
-from kisscluster.cluster.decide.migration.sender import failures_after
+from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, TOO_BUSY, Cause, Reason
+from kisscluster.cluster.decide.migration.sender import NO_ANSWER, failures_after
 
 
 @pytest.mark.parametrize(("text", "passes", "blames_compression"), [
@@ -38,3 +38,10 @@ def test_refusal_of_an_older_or_a_newer_release_is_read() -> None:
 def test_writing_uefi_variables_counts_against_a_guest() -> None:
     """Otherwise one that keeps writing them would never leave its node."""
     assert failures_after(NEW_VARIABLES, 2, will_recur=False) == 3
+
+
+def test_busy_guest_whose_qemu_does_not_answer_is_not_merely_busy() -> None:
+    """kc-status reports no problem for a guest that is merely busy."""
+    reason = TOO_BUSY.extended(NO_ANSWER)
+    assert reason.cause is Cause.PASSING and Reason.parse("", reason.text) == reason
+    assert Reason.parse("", TOO_BUSY.text) == TOO_BUSY

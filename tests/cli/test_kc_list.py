@@ -293,3 +293,11 @@ def test_list_names_each_unknown_guest_and_shows_none(pair: FakeNode) -> None:
 def test_names_also_select_the_guests_of_ids_and_here(pair: FakeNode) -> None:
     assert [line.split()[0] for line in pair.call("kc-list", "--ids", "web2").stdout.splitlines()] == ["VM", "web2"]
     assert re.findall(r"^\w+", pair.call("kc-list", "--here", "web1", "web2").stdout, re.M) == ["web1"]
+
+
+def test_named_guest_with_an_invalid_file_is_shown_with_a_warning(pair: FakeNode) -> None:
+    pair.settle()
+    configure(pair, "web1", "bakup = /srv/new")
+    done = pair.call("kc-list", "--json", "web1", SYSTEMD_EXEC_PID="")
+    (warning,) = json.loads(done.stdout).get("warnings", [])
+    assert done.returncode == 0 and "bakup" in warning and warning.endswith("using the last valid version")

@@ -94,9 +94,15 @@ def _explaining_unknown_guest(local: LocalNode, name: str) -> Iterator[None]:
         raise Failure(failure.status, f"there is no guest {name} in {local.config.vm_folder}; {advice}") from None
 
 
-def _usable_vm(local: LocalNode, name: str) -> Vm:
-    with _explaining_unknown_guest(local, checked_vm_name(name)):
-        return good_vm(local, name)
+def _usable_vm(call: Call, local: LocalNode, name: str) -> Vm:
+    checked_vm_name(name)
+    try:
+        return load_vm(local.config, name)
+    except Failure as failure:
+        with _explaining_unknown_guest(local, name):
+            vm = good_vm(local, name)
+        _warn_of_last_valid_version(call, str(failure).split("\n")[0])
+        return vm
 
 
 def named_vms(call: Call, local: LocalNode) -> list[Vm]:
@@ -104,7 +110,7 @@ def named_vms(call: Call, local: LocalNode) -> list[Vm]:
     vms, failures = [], []
     for name in dict.fromkeys(call.options.vms):
         try:
-            vms.append(_usable_vm(local, name))
+            vms.append(_usable_vm(call, local, name))
         except Failure as failure:
             failures.append(failure)
     if failures:
@@ -113,13 +119,7 @@ def named_vms(call: Call, local: LocalNode) -> list[Vm]:
 
 
 def named_vm(call: Call, local: LocalNode) -> Vm:
-    name = checked_vm_name(call.options.vm)
-    try:
-        return load_vm(local.config, name)
-    except Failure as failure:
-        vm = _usable_vm(local, name)
-        _warn_of_last_valid_version(call, str(failure).split("\n")[0])
-        return vm
+    return _usable_vm(call, local, call.options.vm)
 
 
 def edited_vm(call: Call, local: LocalNode) -> Vm:

@@ -138,3 +138,11 @@ def test_script_without_anywhere_gets_the_command_for_the_peers_guest_only(node:
     done = typed(node, "kc-vm-stop", "--now", "web2", "web1")
     assert (done.returncode, done.stdout) == (1, "vm=web1 running=no\n")
     assert "ssh -t node2 kc-vm-stop --now web2\n" in done.stderr and "--anywhere" in done.stderr
+
+
+def test_each_guests_reason_names_the_nodes_as_the_error_does(node: FakeNode) -> None:
+    define(node, "web3")
+    node.facts({"pending/web1": "this node lacks something", "pending/web3": "this node lacks something"})
+    node.answer("systemctl", "start", "exit 1")
+    answer = json.loads(node.call("kc-vm-start", "--json", "web1", "web3").stdout)
+    assert answer["failed"]["web1"] == "web1: node1 lacks something" and answer["failed"]["web1"] in answer["error"]

@@ -37,7 +37,7 @@ class SeveralGuests:
 
     def finish(self, failure: str) -> int:
         """Return the exit status of the first named guest that has failed."""
-        failed = {name: "\n".join(call.errors) for name, call in self.calls.items() if self.statuses[name]}
+        failed = {name: call.named("\n".join(call.errors)) for name, call in self.calls.items() if self.statuses[name]}
         if self.call.options.json:
             self.call.answer(vms=[answer for call in self.calls.values() for answer in call.answers], failed=failed)
         if not failed:

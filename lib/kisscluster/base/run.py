@@ -20,6 +20,7 @@ SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 SHELL = ("/bin/sh", "-c", 'eval "$(cat)"')
 WITH_US = ("setpriv", "--pdeathsig", "KILL")  # command prefix: the child is killed when we exit for any reason
 FIRST_POLL, MAX_POLL = 0.0005, 0.01  # seconds between checks for the child's exit
+POLL_SHARE = 1 / 16  # of the child's age, within these limits: a failover waits for several short programs
 MAX_OUTPUT = 16 << 20  # bytes; output is held in memory
 # ssh prints these after its banners, and restic after its own account of the failure
 CAUSES = (
@@ -113,6 +114,7 @@ class Running:
             start_new_session=session,
         )
         self.pid = self.process.pid
+        self.began = time.monotonic()
         self.status: int | None = None
 
     def end(self) -> None:
@@ -121,7 +123,7 @@ class Running:
 
     def ended(self, seconds: float) -> bool:
         """Wait up to `seconds` for the exit. Popen.wait() would notice it up to 50 ms late."""
-        end, pause = time.monotonic() + seconds, FIRST_POLL
+        end = time.monotonic() + seconds
         while self.status is None:
             code = self.process.poll()
             if code is not None:
@@ -129,8 +131,7 @@ class Running:
             elif time.monotonic() >= end:
                 return False
             else:
-                time.sleep(pause)
-                pause = min(2 * pause, MAX_POLL)
+                time.sleep(min(MAX_POLL, max(FIRST_POLL, POLL_SHARE * (time.monotonic() - self.began))))
         return True
 
     def output_size(self) -> int:

@@ -45,6 +45,7 @@ def test_kc_vm_stop_reports_a_power_cut_on_either_node(cluster: ContainerPair, n
     assert "power" not in cluster.run(node, "kc-vm-start --json web1").stdout
 
 
+@pytest.mark.hours  # CI has the scenario standby-of-node1, and a migration after a lost LAN in test_pair_faults
 def test_standby_moves_the_guest_to_the_peer_and_it_stays_there_when_standby_ends(cluster: ContainerPair) -> None:
     start = time.monotonic()
     done = cluster.run("node1", "kc-standby on")

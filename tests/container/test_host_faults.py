@@ -49,6 +49,7 @@ def faulty(cluster: ContainerPair, request: pytest.FixtureRequest) -> Iterator[C
     cluster.run("node2", end)
 
 
+@pytest.mark.hours  # in CI, the next test runs the fence handler beside both faults
 def test_hung_journal_or_full_run_directory_freezes_no_guest_when_the_storage_link_fails(faulty: ContainerPair) -> None:
     start = time.monotonic()
     faulty.cable("node1", "storage", False)
@@ -67,6 +68,7 @@ def test_hung_journal_or_full_run_directory_does_not_block_a_failover(faulty: Co
         assert_no_write_lost(faulty, vm, "node2")
 
 
+@pytest.mark.hours  # CI has the scenario state-directory-full-while-a-guest-starts
 def test_guest_starts_once_a_full_run_directory_has_room_again(cluster: ContainerPair) -> None:
     """systemd tries three starts in three seconds. That must not count as a failure of the guest."""
     cluster.power_off("node1")

@@ -9,6 +9,8 @@ import re
 import time
 from pathlib import Path
 
+import pytest
+
 from tests.container.checks import assert_no_write_lost, wrote_since
 from tests.container.conftest import healthy
 from tests.lab.container import ContainerPair
@@ -33,6 +35,7 @@ def has_waiter(lock: Path) -> bool:
     return bool(re.search(rf"-> FLOCK .*:{lock.stat().st_ino} ", Path("/proc/locks").read_text()))
 
 
+@pytest.mark.hours  # in CI, net/test_system_calls.py fails if the loop itself calls SIOCGIFCONF
 def test_guests_fail_over_while_the_survivors_network_lock_is_held(cluster: ContainerPair) -> None:
     cluster.spoiled = True
     cluster.write("node2", WRAPPER, WAITS_FOR_LOCK)

@@ -55,6 +55,7 @@ def test_killing_the_heartbeat_ten_times_disturbs_no_guest(cluster: ContainerPai
     wait_for_decision(cluster, "home ")
 
 
+@pytest.mark.hours  # CI has the scenario switch-dead, and a lost LAN below
 def test_failure_of_the_lan_switch_moves_no_guest(cluster: ContainerPair) -> None:
     """Neither node has a LAN, so a migration would gain nothing."""
     start = time.monotonic()
@@ -66,7 +67,7 @@ def test_failure_of_the_lan_switch_moves_no_guest(cluster: ContainerPair) -> Non
         assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
 
 
-@pytest.mark.hours  # CI has the switch's failure above
+@pytest.mark.hours  # CI has this in the simulator
 def test_ping_address_that_stops_answering_moves_no_guest(cluster: ContainerPair) -> None:
     start = time.monotonic()
     cluster.net.ping_address(False)
@@ -279,6 +280,7 @@ def test_hung_node_resets_itself_when_it_wakes_after_a_failover(containers: Cont
     assert_no_write_lost(cluster, "web1", "node2")
 
 
+@pytest.mark.hours  # CI has the reset above, the isolation in net/test_heartbeat, and both in the simulator
 def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(cluster: ContainerPair) -> None:
     boots, start = cluster.nodes["node1"].boots, time.monotonic()
     for network in NETWORKS:
@@ -292,6 +294,7 @@ def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(clust
     assert_no_write_lost(cluster, "web1", "node2")
 
 
+@pytest.mark.hours  # CI has the scenario a-stale-copy-is-accepted-by-a-human, and the lost storage link above
 def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluster: ContainerPair) -> None:
     """kc-status explains how to accept the loss.
 

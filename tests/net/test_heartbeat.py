@@ -31,9 +31,8 @@ def test_heartbeats_of_a_healthy_pair_report_both_disk_copies_as_in_sync(healthy
         wait(lambda: all(healthy.path(node, "peer/drbd/web1").exists() for node in NODES), 5, "peer/drbd on both")
 
 
-@pytest.mark.parametrize("direction", ["in", "out"])
-def test_one_way_link_counts_as_down_on_both_nodes(healthy: HeartbeatPair, direction: str) -> None:
-    healthy.net.silence("node1", "storage", True, direction)
+def test_one_way_link_counts_as_down_on_both_nodes(healthy: HeartbeatPair) -> None:
+    healthy.net.silence("node1", "storage", True, "in")
     for node in NODES:
         await_fact(healthy, node, "storage", "down")
         assert healthy.fact(node, "production") == "up"

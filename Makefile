@@ -28,7 +28,7 @@ help:        ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' Makefile | expand -t 21
 
 deps: deps-lab ## install what all tests need, from Debian and PyPI; the lists are in tests/packages
-	@tests/packages/install worlds
+	@tests/packages/install worlds bench
 
 deps-lab: deps-test ## the same without the kernel that `make worlds` needs
 	@tests/packages/install deb demo test-long
@@ -77,6 +77,7 @@ demo:               ## cut the power of a node, and watch its guest boot on the 
 	@tests/demo/run
 
 bench: deps-lab      ## before a release: check the README's figures for one guest, in an hour; docs/dev/benchmarks.md has more, for PART=NAME
+	@tests/packages/install bench
 	$(module) tests.bench $(PART)
 
 # builds from a copy, so that the checkout stays clean, and with Debian's Python even if a venv is active

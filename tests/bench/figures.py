@@ -17,6 +17,7 @@ from typing import NamedTuple
 from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.bench import (
     backup_cost,
+    command_instructions,
     configure_cost,
     counted_failover,
     guest_latency,
@@ -42,6 +43,11 @@ COMMANDS = {
     "kc-vm-start": ["-n", "--direct", "web1"], "kc-vm-stop": ["-n", "--direct", "web1"],
 }
 COMMAND_MS, STATUS_MS, DOCTOR_SECONDS = 100, 130, 1.3
+INSTRUCTIONS = {  # millions, by Python's version
+    (3, 11): {"kc-quorum": 119, "kc-failover": 138, "kc-promote": 132, "kc-fence-peer": 127, "kc-vm-start": 142},
+    (3, 13): {"kc-quorum": 127, "kc-failover": 148, "kc-promote": 142, "kc-fence-peer": 133, "kc-vm-start": 152},
+}
+MORE_INSTRUCTIONS = 1.03  # times those; the module socket alone would add more
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
 IDLE_LIMITS = {2: 3.0, 500: 13.0}  # guests, and percent of one processor
@@ -82,6 +88,13 @@ def commands() -> Iterator[Figure]:
             took = statistics.median(_wall(node, name, arguments) for _ in range(CALLS))
             limit = STATUS_MS if name == "kc-status" else COMMAND_MS
             yield Figure(name, took * 1000, limit * slower, "ms")
+
+
+def instructions() -> Iterator[Figure]:
+    """The five commands of a failover. An unknown Python gets the limits of the newest known one."""
+    known = INSTRUCTIONS.get(sys.version_info[:2], INSTRUCTIONS[max(INSTRUCTIONS)])
+    for name, millions in command_instructions.millions():
+        yield Figure(f"{name}, instructions", millions, known[name] * MORE_INSTRUCTIONS, "million")
 
 
 def work() -> Iterator[Figure]:
@@ -303,9 +316,9 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "containers": containers, "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
     "latency": latency, "full-resync": full_resync, "resync-speeds": resync_speeds,
-    "crowds": crowds, "idle-container": idle_beside_release,
+    "crowds": crowds, "instructions": instructions, "idle-container": idle_beside_release,
     "others": others, "counted": partial(counted, 1), "counted-ten": partial(counted, 10)}
-RELEASE = ("commands", "others", "counted")  # these guard the README's figures for one guest
+RELEASE = ("commands", "instructions", "others", "counted")  # these guard the README's figures for one guest
 
 
 def main() -> int:

@@ -128,12 +128,10 @@ def test_disk_of_a_bad_size_is_enlarged_once_its_ends_are_equal(site: Site) -> N
 
     site.define("old", "disks: [7000M]\npool: vg2\n")
     assert "its copies differ there" in site.play().errors[0]
-    # What kc-compare and its --mend do
-    nodes.run("node1", f"drbdadm verify --start={place * LAST_WORD // 512} old && "
-                       "until drbdsetup status --statistics old | grep -q out-of-sync:256; do sleep 1; done && "
-                       "drbdadm disconnect old && drbdadm connect old", SLOW)
-    nodes.wait(lambda: nodes.both(read_end, SLOW) == [running, running], SLOW, "the end is resynced")
-    nodes.both("drbdadm wait-sync old", SLOW)
+    # The effect of kc-compare --mend, which needs a running guest
+    nodes.run("node1", f"dd if=/dev/vg2/old of=/dev/drbd/by-res/old/0 skip={place} seek={place} iflag=direct "
+                       f"oflag=direct {END}", SLOW)
+    assert nodes.both(read_end, SLOW) == [running, running]
     assert site.apply() == ["old: disk 0 grown to 7040M"]
     assert nodes.both(read_end, SLOW) == [running, running]
     (grown,) = {int(sectors) * 512 for sectors in nodes.both(size)}

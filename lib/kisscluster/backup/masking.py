@@ -9,14 +9,17 @@ HIDDEN = "***"
 WORDS = r"passw(?:or[dt]|d)?|passphrase|(?<!-)secret|token"  # QEMU's password-secret only names an object
 KEYS = rf"(?:{WORDS}|\b(?:pass|data|o?sk|key))=|\b(?:string|value)=(?!\d+(?![\w.-]))"
 OPTION = re.compile(rf"({KEYS})(?:,,|[^,])+", re.I)  # QEMU's options have a comma twice
+MEMBER = re.compile(rf"""((?:{WORDS}|"data)\\?"\s*:\s*)\\?"(?:\\.|[^"\\])*"?""", re.I)  # of QEMU's JSON options
+ISCSI = re.compile(r"(iscsi://[^%/@\s]*%)[^@\s]{1,255}@")  # a CHAP secret is no longer
 
 
 def masked(value: str) -> str:
     """`value`: parsed already, so that its only quotes are a shell's."""
-    value = without_password(value)
-    if not OPTION.search(value):
+    value = ISCSI.sub(rf"\1{HIDDEN}@", without_password(value))
+    if not OPTION.search(value) and not MEMBER.search(value):
         return value
     try:
-        return shlex.join(OPTION.sub(rf"\1{HIDDEN}", word) for word in shlex.split(value))
+        words = [MEMBER.sub(rf'\1"{HIDDEN}"', word) for word in shlex.split(value)]
     except ValueError:
         return HIDDEN
+    return shlex.join(OPTION.sub(rf"\1{HIDDEN}", word) for word in words)

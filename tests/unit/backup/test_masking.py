@@ -13,6 +13,8 @@ from tests.unit.effort import computes_at_most
     "extra: data=a,,hunter2,id=b", "extra: password='hunter2'", r'extra: "password=\"hunter2\""',
     "extra: password='my hunter2'", r'extra: "data=\"my hunter2\""', "extra: -device isa-applesmc,osk=hunter2",
     "extra: >\n  -spice\n  password=hunter2", "extra: password='hunter2",
+    """extra: -object '{"qom-type":"secret","data":"my, hunter2","id":"a"}'""",
+    r'extra: -object "{\"data\":\"hunter2\"}"', "extra: -drive file=iscsi://me%hunter2@nas/iqn/1",
     "memory: 64  # Kennwort: my hunter2", "# the token is hunter2\nmemory: 64",
 ])
 def test_password_is_hidden_and_the_rest_is_valid_yaml(text: str) -> None:
@@ -32,7 +34,7 @@ def test_text_around_a_password_stays() -> None:
     assert yaml.safe_load(saved) == {"extra": "-spice 'password=***,port=1' -no-hpet", "cpus": 2}
 
 
-@pytest.mark.parametrize("piece", ["#", " #", "password=' ", "://a:", "value=1", "a"])
+@pytest.mark.parametrize("piece", ["#", " #", "password=' ", "://a:", "value=1", "a", '"data":"', "iscsi://%"])
 def test_long_line_takes_little_work(piece: str) -> None:
     with computes_at_most(1):
         assert masked(piece * (60000 // len(piece)))

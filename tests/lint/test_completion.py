@@ -48,6 +48,10 @@ def test_tab_completion_offers_on_and_off_for_standby_and_maintenance(tmp_path: 
     assert complete(tmp_path, "kc-maintenance", "") == ["on", "off", "status"]
 
 
+def test_tab_completion_offers_the_volumes_after_disk(tmp_path: Path) -> None:
+    assert {"0", "firmware", "tpm"} <= {*complete(tmp_path, "kc-restore", "web1", "--disk", "")}
+
+
 def test_tab_completion_offers_no_further_guest_once_one_is_given(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "web1", "w") == []
 

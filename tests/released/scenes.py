@@ -109,6 +109,7 @@ SCENES: dict[str, dict[str, Scene]] = {
     },
     "kc-restore": {
         "restores": Scene("--yes --scratch {base} web1", situations.backed_up),
+        "restores one disk": Scene("--yes --scratch {base} web1 --disk 0", situations.backed_up),
         "lists": Scene("", situations.backed_up),
     },
     "kc-rollback": {"rolls back": Scene("--yes web1", situations.has_snapshot)},

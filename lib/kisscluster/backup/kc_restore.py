@@ -2,6 +2,7 @@
 
 import argparse
 
+from kisscluster.backup.chosen_disks import volume_number
 from kisscluster.backup.pair.find_pair import awaited_member
 from kisscluster.backup.pair.restore_all import restore_all
 from kisscluster.backup.restore import START_TIMEOUT, Restore, restore, start
@@ -21,6 +22,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--all", action="store_true", help="bring back all guests of a lost pair; BACKUP: its store")
     which.add_argument("--as", dest="name", metavar="NAME", help="restore as a new guest, and leave it stopped")
+    text = "restore only this disk, or firmware or tpm; may be repeated"
+    parser.add_argument("--disk", action="append", default=[], type=volume_number, metavar="N", help=text)
     parser.add_argument("--yes", action="store_true", help="do not ask")
     parser.add_argument("--any-hardware", action="store_true", help="restore even if the guest's hardware has changed")
     parser.add_argument("--fetch", action="store_true", help="unpack an archive before the guest is stopped")
@@ -31,11 +34,13 @@ def work(call: Call) -> int:
     call.progress("reading the list of backups")
     local = load_node(call)
     call.runner.timeout = START_TIMEOUT
+    if call.options.all and call.options.disk:
+        raise Failure(Exit.USAGE, "--disk: expected the backup of one existing guest, not --all")
     if call.options.all:
         fail_by_signals()
         return restore_all(call, local)
     if call.options.backup is None:
-        if call.options.name or call.options.yes:
+        if call.options.name or call.options.yes or call.options.disk:
             raise Failure(Exit.USAGE, "expected a backup; kc-restore alone lists them")
         return list_backups(call, local)
     chosen = find_backup(local, call.options.backup, call.options.scratch)

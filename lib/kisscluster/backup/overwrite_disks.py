@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 
+from kisscluster.backup import chosen_disks
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
@@ -66,7 +67,7 @@ class Hold:
         self.call, self.local, self.vm = call, local, vm
         self.node, self.facts = facts_of(local, vm)
         self.mark, self.text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command)}"
-        self.intact = not self.facts.unfinished or (self.facts.untouched and not self.facts.begun_there)
+        self.intact = self.facts.is_intact
         self.mine = set_flag(call, local, self.mark, True, self.text + NOT_BEGUN if self.intact else self.text)
 
     def take_disk(self, now: bool) -> None:
@@ -170,7 +171,9 @@ def warn_without_generation(call: Call, vm: Vm) -> None:
 
 
 def storable(command: str) -> str:
-    return command if as_value(command) == command else UNKNOWN
+    """Of a command that does not fit, the chosen disks remain: without them, only a whole restore could follow."""
+    short = " ".join([UNKNOWN, *chosen_disks.options(chosen_disks.of_command(command))])
+    return next(text for text in (command, short, UNKNOWN) if as_value(text) == text)
 
 
 def peers_flag(local: LocalNode, vm: str) -> Flag:

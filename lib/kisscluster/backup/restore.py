@@ -3,11 +3,11 @@
 import os
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from kisscluster.backup import boot_hardware
+from kisscluster.backup import boot_hardware, chosen_disks
 from kisscluster.backup.empty_guest import create_empty
 from kisscluster.backup.new_definition import NewDefinition, wider_retention
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
@@ -34,45 +34,53 @@ from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
 from kisscluster.cluster.peer_ssh import addresses, ask_peer
-from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, volume_name
 from kisscluster.toolkit.peer_lock import peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
 PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same moment to give up
+SINGLE_DISKS_SINCE = "0.11"
 
 
 class Restore:
     """One restore. `of`: the guest in the backup; `name`: the guest to write; `is_clone`: a clone by --as.
 
     `member`: what the saved pair has about the guest, while kc-restore --all is not finished.
+    `disks`: the volumes of --disk, if any; `planned`: the least size of each image that is read.
     """
 
     def __init__(self, call: Call, local: LocalNode, chosen: Chosen, member: Member | None = None) -> None:
         self.chosen, self.member = chosen, member
         self.call, self.local, self.backup, self.older = call, local, chosen.source, chosen.older
-        with offering(self.older):
+        self.disks = set[int](call.options.disk)
+        with offering(self.older, chosen_disks.options(self.disks)):
             self.saved = definition_of(self.backup)
+        self.planned = {one: size for one, size in self.saved.planned.items() if one in self.disks or not self.disks}
         self.of = self.saved.vm
         self.name, self.is_clone = guest_for(local, chosen, self.saved, call.options.name)
         # docs/guests.md, "Clone": virt-sysprep changes the images in the current folder
         self.backup.may_be_edited = self.is_clone and call.options.backup == "."
-        again = ["kc-restore", str(self.backup)]
-        if self.name != self.of or call.options.name:
-            again += ["--as", self.name]
-        given = {"--yes": call.options.yes, "--any-hardware": call.options.any_hardware, "--fetch": call.options.fetch}
-        again += [option for option in given if given[option]]
-        again += ["--scratch", call.options.scratch] if call.options.scratch else []
-        self.again = shlex.join(again)
+        self.again = self.command(self.disks)
         if call.options.fetch and not self.backup.is_archive:
             raise Failure(Exit.USAGE, f"--fetch: {self.backup} is a folder: copy it to a local disk, and restore that")
         self.progress, self.end = ("", 0), 0.0
         self.definition = NewDefinition(local.config, self.name, self.saved, self.is_clone)
         self.file = self.definition.file
 
+    def command(self, disks: Collection[int]) -> str:
+        options, words = self.call.options, ["kc-restore", *chosen_disks.options(disks), str(self.backup)]
+        if self.name != self.of or options.name:
+            words += ["--as", self.name]
+        given = {"--yes": options.yes, "--any-hardware": options.any_hardware, "--fetch": options.fetch}
+        words += [option for option in given if given[option]]
+        return shlex.join(words + (["--scratch", options.scratch] if options.scratch else []))
+
     @property
     def interrupted(self) -> bool:
+        """This repeats a restore of the same disks, so their loss was confirmed already."""
         mark = read_flag(self.local, Flags.UNFINISHED / self.name)
-        return mark.yes and ROLLBACK not in mark.text
+        is_same = chosen_disks.of_command(mark.text.partition(" ")[2]) == self.disks
+        return mark.yes and ROLLBACK not in mark.text and is_same
 
     def draw(self, what: str, total: int, done: int) -> None:
         """A terabyte can take days, so the time limit begins anew with each step forward."""
@@ -83,10 +91,12 @@ class Restore:
         self.call.progress(f"{self.name}: {what}", done, total)
 
     def read(self) -> Found:
-        total, fetch = sum(self.saved.sizes), self.call.options.fetch
-        with offering(self.older):
-            found = self.backup.read(self.saved.max_sizes, partial(self.draw, "checking the backup", total), fetch)
-            if absent := missing(self.saved.planned, found.sizes):
+        limits = {volume: size for volume, size in self.saved.max_sizes.items() if volume in self.planned}
+        self.backup.leave_out({volume: size for volume, size in self.saved.max_sizes.items() if volume not in limits})
+        total = sum(size for volume, size in limits.items() if volume not in EXTRA_VOLUMES)
+        with offering(self.older, chosen_disks.options(self.disks)):
+            found = self.backup.read(limits, partial(self.draw, "checking the backup", total), self.call.options.fetch)
+            if absent := missing(self.planned, found.sizes):
                 raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
         for line in self.backup.warnings:
             self.call.warn(line)
@@ -95,10 +105,14 @@ class Restore:
     def ask(self, vm: Vm) -> None:
         """Show what will be lost; raise Failure unless the administrator confirms."""
         node, facts = facts_of(self.local, vm)
-        config, images, there = self.local.config, self.saved.planned, kernel.sizes(vm.name)
-        lines = [f"{vm.name} will be as it was at {self.saved.when}. What was written since then will be lost."]
+        config, images, there = self.local.config, self.planned, kernel.sizes(vm.name)
+        if self.disks:
+            what = " and ".join(map(volume_name, sorted(self.disks)))
+            lines = [f"{vm.name}: only {what} will be as at {self.saved.when}. Later writes there will be lost."]
+        else:
+            lines = [f"{vm.name} will be as it was at {self.saved.when}. What was written since then will be lost."]
         lines.append(f"  from {self.backup}")
-        lines += [f"  {line}" for line in describe(images, there)]
+        lines += [f"  {line}" for line in describe(images, there, self.saved.planned.keys() - images.keys())]
         lines += [f"  disk {number}: not restored, because it was removed" for number in removed_since(vm.name, images)]
         since = self.call.runner.query("systemctl", "show", "-P", "InactiveEnterTimestamp", unit("vm", vm.name)).stdout
         if facts.me.running:
@@ -151,12 +165,26 @@ class Restore:
         adopt(self.call, self.local, good_vm(self.local, self.name), str(self.backup), self.saved, was_nightly)
 
     def check_hardware(self, vm: Vm) -> None:
-        if not self.call.options.any_hardware:
+        """If only further disks are restored, the guest keeps today's system, which needs today's hardware."""
+        has_system = not self.disks or self.disks & {0, *EXTRA_VOLUMES}
+        if has_system and not self.call.options.any_hardware:
             had = self.saved.in_effect(boot_hardware.KEYS)
             boot_hardware.check_hardware(self.local.config, vm, had, "backup", self.again)
 
+    def check_fit(self, vm: Vm, images: dict[int, int]) -> None:
+        """Raise Failure unless these images fit, and leave no disk half written."""
+        facts, there, removed = facts_of(self.local, vm)[1], kernel.sizes(vm.name), removed_since(vm.name, images)
+        wanted = {number: size for number, size in images.items() if number not in removed}
+        if problems := misfits(wanted, there):
+            fitting = {number for number, size in wanted.items() if size <= there.get(number, -1)}
+            if fitting - EXTRA_VOLUMES.keys() and not chosen_disks.refusal(facts, fitting, fitting):
+                problems.append(f"to restore only what fits: {self.command(fitting)}")
+            raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
+        if why := chosen_disks.refusal(facts, self.disks, wanted):
+            raise Failure(Exit.UNSAFE, f"{vm.name}: {why}")
+
     def write(self, vm: Vm, found: Found) -> None:
-        check_fit(vm, found.sizes)
+        self.check_fit(vm, found.sizes)
         self.check_hardware(vm)
         self.backup.head()  # check that the backup still exists before the guest is stopped
         unwritten = {*EXTRA_VOLUMES, *removed_since(vm.name, found.sizes)}
@@ -185,11 +213,25 @@ def removed_since(name: str, images: dict[int, int]) -> list[int]:
     return [number for number in absent_volumes(kernel.resource_file(name)) if number in images]
 
 
-def check_fit(vm: Vm, images: dict[int, int]) -> None:
-    removed = removed_since(vm.name, images)
-    wanted = {number: size for number, size in images.items() if number not in removed}
-    if problems := misfits(wanted, kernel.sizes(vm.name)):
-        raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
+def check_chosen_disks(job: Restore) -> None:
+    """Raise Failure unless each volume of --disk can be restored."""
+    local, name = job.local, job.name
+    if name not in vm_names(local.config):
+        raise Failure(Exit.USAGE, f"--disk: expected an existing guest: {name} can only be restored as a whole")
+    for number in sorted(job.disks):
+        if number in job.saved.skipped:
+            why = "`backup_skip` left it out of the backup"
+        elif number not in job.planned:
+            why = f"the backup has only {', '.join(map(volume_name, job.saved.planned))}"
+        elif number in removed_since(name, job.planned):
+            why = "it was removed: a clone by --as NAME would have it"
+        else:
+            continue
+        raise Failure(Exit.CONFIG, f"{name}: {volume_name(number)} cannot be restored, because {why}")
+    # After an interruption, its kc-restore would overwrite all disks without a question
+    if version := state_files.older_peer(local, SINGLE_DISKS_SINCE):
+        peer = local.config.peer.name
+        raise Failure(Exit.CONFIG, f"--disk: {peer} has KISScluster {version}, which lacks it: upgrade {peer} first")
 
 
 def check_new_guest(job: Restore) -> None:
@@ -257,16 +299,19 @@ def restore(job: Restore) -> None:
         raise Failure(Exit.UNSAFE, f"{job.saved.file}: key identity, value {job.saved.identity!r}: that is not {name}")
     if there and job.member and not job.interrupted:
         raise Failure(Exit.UNSAFE, f"{name} was created meanwhile, and is not overwritten")
+    if job.disks:
+        check_chosen_disks(job)
     if job.saved.unfrozen:
         call.warn(f"{name}: it was not frozen for this backup, so its disks will be as after a power loss")
     if there:
         vm = good_vm(local, name)
         check_owner(local, job.chosen, job.saved, vm, call.options.name, job.interrupted)
         check_allowed(local, vm)
-        check_fit(vm, job.saved.planned)
+        job.check_fit(vm, job.planned)
         job.check_hardware(vm)
         warn_without_generation(call, vm)
-        if (facts := facts_of(local, vm)[1]).me.snapshot or facts.peer.snapshot:
+        facts = facts_of(local, vm)[1]
+        if (facts.me.snapshot or facts.peer.snapshot) and job.planned.keys() - EXTRA_VOLUMES.keys():
             call.warn(f"{name}: the restore ends its snapshot")
         if not job.interrupted:
             job.ask(vm)
@@ -281,11 +326,12 @@ def restore(job: Restore) -> None:
             job.create(found)
             if not (call.dry or job.is_clone):
                 warn_without_generation(call, good_vm(local, name))
-        if job.interrupted and not (call.dry or job.is_clone):  # a kill after the last write must find this done
+        becomes_the_backup = not (call.dry or job.is_clone or job.disks)
+        if job.interrupted and becomes_the_backup:  # a kill after the last write must find this done
             job.adopt()
         if there or not call.dry:
             job.write(good_vm(local, name), found)
-        if not (call.dry or job.is_clone):
+        if becomes_the_backup:
             job.adopt()
             note_unchanged(call, local, good_vm(local, name), job.saved)
     if (job.member or not there) and (keys := job.definition.lacking()):
@@ -293,9 +339,9 @@ def restore(job: Restore) -> None:
             f"{name} lacks its {' and '.join(keys)}: if the value in {job.file} is yours, set it and run kc-configure"
         )
     removed = absent_volumes(kernel.resource_file(name))
-    for number in removed_since(name, job.saved.planned):
+    for number in removed_since(name, job.planned):
         call.warn(f"{name}: disk {number} is not restored, because it was removed: a clone by --as NAME would have it")
-    for number in [number for number in job.saved.skipped if number not in removed]:
+    for number in [number for number in job.saved.skipped if number not in removed and not job.disks]:
         state = "it keeps its data" if keeps_disks else "format it in the guest"
         call.warn(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
 

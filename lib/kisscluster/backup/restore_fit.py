@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from kisscluster.base.definition_text import size_text
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, volume_name
@@ -24,12 +24,16 @@ def misfits(images: Mapping[int, int], volumes: Mapping[int, int]) -> list[str]:
     return out
 
 
-def describe(images: Mapping[int, int], volumes: Mapping[int, int]) -> list[str]:
+def describe(images: Mapping[int, int], volumes: Mapping[int, int], kept: Collection[int] = ()) -> list[str]:
+    """`kept`: the volumes that the backup has, but --disk does not name."""
     out = []
     for volume, size in sorted(volumes.items()):
         name = volume_name(volume) if volume in EXTRA_VOLUMES else f"disk {volume}, {size_text(size)}"
         image = images.get(volume)
-        if image is None:
+        if volume in kept:
+            how = f"; to restore that too, add --disk {EXTRA_VOLUMES[volume].key}" if volume in EXTRA_VOLUMES else ""
+            out.append(f"{name}: keeps its data{how}")
+        elif image is None:
             out.append(f"{name}: unchanged, not in the backup")
         elif volume not in EXTRA_VOLUMES and size_text(image) != size_text(size):
             out.append(f"{name}: will be overwritten; its image has {size_text(image)}, and the rest will be empty")

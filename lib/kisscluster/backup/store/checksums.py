@@ -12,6 +12,8 @@ from kisscluster.backup.store.untrusted import BadFile
 FILE = "SHA256SUMS"
 # In the definition, so that a lost FILE is noticed. Older releases would report an unknown key, but not a comment.
 PROMISE = f"# The checksums are in {FILE}."
+# It begins an uncompressed copy at the end of an archive on a server. With that, a reader can stop at any image.
+COPY, COPY_SIZE = f"# A copy of {FILE}:", 16 << 10
 BLOCK = 1 << 20
 Sums = Mapping[str, str]  # by file name
 

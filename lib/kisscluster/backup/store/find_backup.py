@@ -64,14 +64,15 @@ def is_unreadable(failure: Failure | OSError) -> bool:
 
 
 @contextmanager
-def offering(older: Sequence[str]) -> Iterator[None]:
+def offering(older: Sequence[str], options: Sequence[str] = ()) -> Iterator[None]:
     """If a backup cannot be read, name the one before it."""
     try:
         yield
     except (Failure, OSError) as failure:
         if not older or not is_unreadable(failure):
             raise
-        advice = f"older backups: {len(older)}; to restore the newest of them: kc-restore {older[-1]}"
+        command = " ".join(["kc-restore", *options, older[-1]])
+        advice = f"older backups: {len(older)}; to restore the newest of them: {command}"
         raise Failure(getattr(failure, "status", Exit.UNAVAILABLE), f"{error_text(failure)}\n{advice}") from None
 
 

@@ -23,7 +23,7 @@ from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import MAX_OUTPUT, WITH_US, Running, cause_first, environment
 from kisscluster.base.scratch import leaves_room, own_folder
-from kisscluster.base.ssh import SSH, STREAM, in_sh
+from kisscluster.base.ssh import SSH, STREAM, ask, in_sh
 from kisscluster.images.api import RAW, max_file_size
 
 DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
@@ -37,7 +37,8 @@ UNPACKER = re.compile(r".*\*stdin\*.*|(zstd|gzip|xz|bzip2): .*|.*Broken pipe")
 # small files first, so that head() does not wait for the disks
 PACK = (
     f"set --; for one in *.yml {checksums.FILE} {PAIR_FILES} {' '.join(SMALL)} disk*.qcow2 disk*.raw; "
-    'do test ! -e "$one" || set -- "$@" "./$one"; done; exec tar -cf - "$@"'
+    'do case " {left_out} " in *" $one "*) continue ;; esac; '
+    'test ! -e "$one" || set -- "$@" "./$one"; done; exec tar -cf - "$@"'
 )
 Sizes = Mapping[int, int]  # bytes by volume number
 Visit = Callable[[str, int, IO[bytes]], bool | None]
@@ -65,6 +66,7 @@ class Source(ABC):
         self.promises_checksums = False
         self.sums: dict[str, str] = {}  # of the files that were read, by name
         self.warnings: list[str] = []
+        self.left_out: Sizes = {}
 
     def __str__(self) -> str:
         return self.name
@@ -81,8 +83,12 @@ class Source(ABC):
     def files(self, names: Collection[str], limit: int) -> dict[str, bytes]:
         """Return those of these files that it has. None may have more than `limit` bytes."""
 
+    def leave_out(self, limits: Sizes) -> None:
+        """The images of these volumes are not wanted, so they may be missing or damaged."""
+        self.left_out = limits
+
     def read(self, limits: Sizes, progress: Progress, unpack: bool = False) -> Found:
-        """Read the whole backup, so that a damaged one is refused before any disk is overwritten."""
+        """Read these images completely, so that a damaged one is refused before any disk is overwritten."""
         found = self.open(limits, progress, unpack)
         before = sum(size for volume, size in found.sizes.items() if volume not in self.images)
         for image in self.images.values():
@@ -129,7 +135,7 @@ class Source(ABC):
     def _verify(self, listing: str | None, present: Collection[str]) -> None:
         """`listing`: the text of the backup's checksums, if it has any."""
         if listing is not None or self.promises_checksums:
-            checksums.verify(self.name, listing or "", self.sums, present)
+            checksums.verify(self.name, listing or "", self.sums, {*present, *_image_names(self.left_out)})
         elif not self.checks_itself:
             self.warnings.append(f"{self.name} has no checksums: changed data in it would go unnoticed")
 
@@ -209,19 +215,20 @@ class Archive(Source):
     def __init__(self, name: str, vm: str, command: list[str], scratch: str, ending: str = "") -> None:
         super().__init__(name, vm)
         self.scratch, self.unpacked = scratch, ""
+        self.early_sums: str | None = None  # its checksums, if they are known before its end
         program = UNPACK.get((ending or name).rpartition(".")[2])
         self.checks_itself = bool(program)
         self.environment = environment()
         line = f'set -o pipefail; "$@" | {program} -dcq' if program else 'exec "$@"'
         # ulimit bounds what the other machine can print on stderr
-        self.command = [*WITH_US, "bash", "-c", f"ulimit -f 1024; {line}", "bash", *command]
+        self.shell, self.command = [*WITH_US, "bash", "-c", f"ulimit -f 1024; {line}", "bash"], command
 
     def _visit(self, visit: Visit) -> None:
         """Call `visit` with the base name, size and content of each file, until it returns True."""
         ours, theirs = os.pipe()
         with open(ours, "rb") as archive:
             with open(theirs, "wb"):
-                program = Running(self.command, facts=self.environment, out=theirs, session=True)
+                program = Running([*self.shell, *self.command], facts=self.environment, out=theirs, session=True)
             with program:
                 try:
                     if any(visit(*member) for member in members(archive.fileno(), self.name)):
@@ -248,6 +255,9 @@ class Archive(Source):
         yield summing
         self._note_sum(name, summing.digest.hexdigest())
 
+    def _unread_limit(self, volume: int, otherwise: int) -> int:
+        return max_file_size(self.left_out[volume]) if volume in self.left_out else otherwise
+
     def head(self) -> tuple[str, str]:
         found: list[tuple[str, str]] = []
 
@@ -266,18 +276,20 @@ class Archive(Source):
     def open(self, limits: Sizes, progress: Progress, unpack: bool) -> Found:
         sizes, texts, present = dict[int, int](), dict[str, str](), set[str]()
 
-        def visit(name: str, size: int, stream: IO[bytes]) -> None:
+        def visit(name: str, size: int, stream: IO[bytes]) -> bool:
             volume, kind = volume_of(name)
             present.add(name)
             if name in (DEFAULTS, checksums.FILE, *filter(_is_definition, self.sums)):
                 texts[name] = self._text(name, stream)
             elif volume not in limits:
-                self._check_size(name, size, MAX_FOREIGN_SIZE)
+                self._check_size(name, size, self._unread_limit(volume, MAX_FOREIGN_SIZE))
             elif volume in sizes:
                 raise BadFile(f"{self.name}/{name}: expected one image of each disk")
             else:
                 self._check_size(name, size, limits[volume] if kind == RAW else max_file_size(limits[volume]))
                 sizes[volume] = read_image(name, size, stream)
+            awaits_sums = (self.needs_sums or self.promises_checksums) and self.early_sums is None
+            return bool(self.left_out) and sizes.keys() == limits.keys() and not awaits_sums
 
         def read_image(name: str, size: int, stream: IO[bytes]) -> int:
             volume, kind = volume_of(name)
@@ -292,7 +304,7 @@ class Archive(Source):
             return self.images[volume].size
 
         self._visit(visit)
-        self._verify(texts.get(checksums.FILE), present)
+        self._verify(texts.get(checksums.FILE, self.early_sums), present)
         return Found(sizes, texts.get(DEFAULTS, ""))
 
     def files(self, names: Collection[str], limit: int) -> dict[str, bytes]:
@@ -338,7 +350,7 @@ class Archive(Source):
                     copy_to_disk(data, size, device.fileno(), _with_offset(before, progress))
                 left.remove(volume)
             else:
-                self._check_size(name, size, max_file_size(found.sizes.get(volume, 0)))
+                self._check_size(name, size, self._unread_limit(volume, max_file_size(found.sizes.get(volume, 0))))
             return not left
 
         if left:
@@ -348,16 +360,31 @@ class Archive(Source):
         super().write(found, devices, _with_offset(sum(found.sizes[one] for one in streamed), progress))
 
 
+class Remote(Archive):
+    """HOST:PATH of an archive, or of a folder, which is sent as one."""
+
+    def __init__(self, name: str, vm: str, scratch: str, ending: str) -> None:
+        super().__init__(name, vm, _send_command(name, bool(vm), ()), scratch, ending)
+
+    def leave_out(self, limits: Sizes) -> None:
+        super().leave_out(limits)
+        self.command = _send_command(self.name, bool(self.vm), limits)
+        if limits:
+            host, _, path = self.name.partition(":")
+            script = f"tail -c {checksums.COPY_SIZE} -- {shlex.quote(path)} | LC_ALL=C tr -cd '\\n -~'"
+            _, found, listing = ask([*SSH, host], script, END_TIMEOUT).result.stdout.rpartition(checksums.COPY)
+            self.early_sums = listing if found and self.checks_itself else None
+
+
 def opened(name: str, scratch: str, vm: str = "", ending: str = "") -> Source:
     """Open a folder, an archive, or HOST:PATH of either.
 
     `vm`: the guest in the backup's name, if any. Such a backup must not be a link or hold another guest's file.
     `ending`: that of a remote archive, even if it was renamed.
     """
-    host, colon, path = name.partition(":")
+    host, colon, _ = name.partition(":")
     if colon and "/" not in host and not os.path.exists(name):
-        command = [*STREAM, *SSH, host, in_sh(_send_script(path, bool(vm)))]
-        return Archive(name, vm, command, scratch, ending)
+        return Remote(name, vm, scratch, ending)
     path = os.path.abspath(name) if vm else os.path.realpath(name)
     if os.path.isdir(path):
         return Folder(path, vm)
@@ -367,11 +394,18 @@ def opened(name: str, scratch: str, vm: str = "", ending: str = "") -> Source:
     return archive
 
 
-def _send_script(path: str, no_link: bool) -> str:
-    there = shlex.quote(path)
+def _send_command(name: str, no_link: bool, left_out: Collection[int]) -> list[str]:
+    host, _, path = name.partition(":")
+    there, pack = shlex.quote(path), PACK.format(left_out=" ".join(_image_names(left_out)))
     link = f"if test -L {there}; then echo it is a link: expected a backup >&2; exit 1; fi; " if no_link else ""
     odd = f"elif test -e {there} && test ! -f {there}; then echo expected a regular file or a folder >&2; exit 1"
-    return f"{link}if test -d {there}; then cd -- {there} && {PACK}; {odd}; else exec cat -- {there}; fi"
+    script = f"{link}if test -d {there}; then cd -- {there} && {pack}; {odd}; else exec cat -- {there}; fi"
+    return [*STREAM, *SSH, host, in_sh(script)]
+
+
+def _image_names(volumes: Collection[int]) -> list[str]:
+    disks = [f"disk{volume}.{kind}" for volume in volumes for kind in ("qcow2", RAW)]
+    return disks + [name for name, volume in SMALL.items() if volume in volumes]
 
 
 def volume_of(name: str) -> tuple[int, str]:

@@ -1,9 +1,8 @@
 """A folder on another machine as the store, reached by ssh. Each backup is an archive in it, NAME.tar.zst.
 
-Its label follows the compressed data as plain text, so that the server needs no zstd to show it.
+Its checksums and its label follow the compressed data as plain text, so that the server needs no zstd to show them.
 """
 
-import base64
 import os
 import re
 import shlex
@@ -11,7 +10,7 @@ import struct
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 
-from kisscluster.backup.store import label, reader, untrusted
+from kisscluster.backup.store import checksums, label, reader, untrusted
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Entry, Store
 from kisscluster.backup.store.mounts import mounted_script
 from kisscluster.backup.store.names import ARCHIVE, DATE, PLAIN, guest
@@ -22,8 +21,8 @@ from kisscluster.base.ssh import SSH, STREAM, ask, in_sh
 from kisscluster.hypervisor.block_filters import Disk
 
 ODD_NAME = "*[!A-Za-z0-9._/-]*"  # a shell pattern; a newline in a name would look like another backup
-# needs bash for pipefail, so that a failed zstd is noticed; appends $0; prints the number of bytes sent
-SEND = 'set -o pipefail; { { zstd -q && base64 -d <<< "$0"; } | tee /dev/fd/3 | "$@" > /dev/null; } 3>&1 | wc -c'
+# needs bash for pipefail, so that a failed zstd is noticed; appends the file $0; prints the number of bytes sent
+SEND = 'set -o pipefail; { { zstd -q && cat "$0"; } | tee /dev/fd/3 | "$@" > /dev/null; } 3>&1 | wc -c'
 HEX = 'set -o pipefail; "$@" | od -An -vtx1'
 ZSTD, END = bytes.fromhex("28b52ffd"), 4096  # an archive's magic number; bytes that are read back from each end
 SKIPPABLE = 0x184D2A50  # the magic number of a frame that zstd ignores
@@ -147,8 +146,8 @@ class Archive(Pipe):
         source, self.out = os.pipe2(os.O_CLOEXEC)
         os.set_blocking(self.out, False)  # a hung server costs one backup, not the whole night
         self.pipe = self.opened.enter_context(os.fdopen(self.out, "wb", buffering=0))
-        text = f"\n{self.label}\n".encode()
-        frame = base64.b64encode(struct.pack("<II", SKIPPABLE, len(text)) + text).decode()
+        self.last_frame = self.opened.enter_context(os.fdopen(os.memfd_create("frame"), "wb", buffering=0))
+        frame = f"/proc/{os.getpid()}/fd/{self.last_frame.fileno()}"
         try:
             return self.opened.enter_context(Running(["bash", "-c", SEND, frame, *self._line()], source=source))
         finally:
@@ -161,7 +160,9 @@ class Archive(Pipe):
         return f"{self.store}: {why}"
 
     def finish(self) -> None:
+        text = f"\n{checksums.COPY}\n".encode() + checksums.render(self.sums) + f"\n{self.label}\n".encode()
         super().finish()
+        self.last_frame.write(struct.pack("<II", SKIPPABLE, len(text)) + text)
         self.pipe.close()
         if not self.sender or not self.sender.ended(untrusted.STALL_TIMEOUT) or self.sender.result().status:
             raise Failure(Exit.UNAVAILABLE, self.explain(f"no answer for {untrusted.STALL_TIMEOUT:g} s"))

@@ -27,7 +27,7 @@ UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it
 TAKEOVER = "takeover"  # the value of the fact ahead/VM in a heartbeat, if that marker exists too
 OVERDUE = "overdue"  # the value of local/missing/VM, once the guest no longer waits for that disk
 STALE = "stale"  # its value while the disk is on a software RAID that has gone back; the guest does not wait either
-CONFIGURE = "kc-configure"  # the command in the flag `unfinished`, while the nodes may have different disks
+CONFIGURE = "kc-configure"  # the command in the flag `unfinished`, while it removes or fills a disk
 BOOT_TIME = 900  # seconds that a server gets for its boot; the role `upgrade` has the same default
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
@@ -271,6 +271,11 @@ class VmFacts(NamedTuple):
     def moving(self) -> bool:
         """The guest is migrating, and may run on neither node for a moment."""
         return any((self.me.outgoing, self.me.incoming, self.peer.outgoing, self.peer.incoming))
+
+    @property
+    def is_intact(self) -> bool:
+        """No command has left its disks half written. One on the peer may have begun since its last report."""
+        return not self.unfinished or (self.untouched and not self.begun_there)
 
     @property
     def down(self) -> bool:

@@ -12,6 +12,7 @@ from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
 from kisscluster.cluster.decide import failing, peer_report
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import (
+    CONFIGURE,
     LOST,
     STEADY,
     TAKEOVER,
@@ -22,6 +23,7 @@ from kisscluster.cluster.decide.facts import (
     Side,
     VmFacts,
     is_stranded,
+    version_key,
 )
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel
@@ -170,6 +172,12 @@ def has_met(local: LocalNode, links: Links) -> bool:
     return now or local.run.has(Run.PEER_BOOT) or local.state.has(Var.MET)
 
 
+def older_peer(local: LocalNode, than: str) -> str:
+    """The peer's version if it is older than that one, or "". A peer that is off counts with its last version."""
+    version = local.run.read(Run.VERSION.peer) or local.state.read(Var.MET) or than
+    return version if version_key(version) < version_key(than) else ""
+
+
 def _unable(local: LocalNode, whose: Whose, is_lost: bool = False) -> bool:
     """The node has been unable to start any guest for at least `deadtime`.
 
@@ -257,7 +265,7 @@ def vm_facts(
         peer = peer._replace(unready=Finding.parse(run.read(Run.UNREADY.peer / name)).remedy != LATE)
     begun = read_flag(local, Flags.UNFINISHED / name)
     by, _, command = begun.text.partition(" ")
-    unfinished = command.removesuffix(NOT_BEGUN) or UNKNOWN
+    unfinished = CONFIGURE if command.startswith(CONFIGURE) else command.removesuffix(NOT_BEGUN) or UNKNOWN
     facts = VmFacts(
         name,
         home == local.config.me.name,

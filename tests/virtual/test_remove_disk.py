@@ -85,7 +85,7 @@ def interrupt_between_the_nodes(mail):
     assert mail.configure(TWO, ask).errors == ["interrupted"]
     assert [mail.site.type(node, f"ls /dev/drbd/by-res/{VM}").split().count("1") for node in NODES] == [0, 1]
     for node in NODES:
-        assert "the removal of a disk is not finished" in mail.site.type(node, f"! kc-vm-start {VM}")
+        assert "the import or removal of a disk is not finished" in mail.site.type(node, f"! kc-vm-start {VM}")
 
 
 @pytest.mark.hours

@@ -331,7 +331,7 @@ class Flags:
     STANDBY = FlagName("standby")
     MAINTENANCE = FlagName("maintenance")
     STOPPED = FlagFolder("stopped")
-    UNFINISHED = FlagFolder("unfinished")  # keeps a guest down until a restore, rollback or disk removal has ended
+    UNFINISHED = FlagFolder("unfinished")  # keeps a guest down while its disks are overwritten, filled or removed
     GENERATION = FlagFolder("generation")  # the VM generation ID, if it is no longer the guest's UUID
     DRILLED = FlagName("drilled")  # the results of past drills
     PAIR = FlagName("pair")  # its identifier in the labels of backups

@@ -29,7 +29,7 @@ from kisscluster.cluster.decide.safety_rules import attach_refusal, must_not_con
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, unit_settings, zeroing
-from kisscluster.configure.decide import new_space, resource_text, steps
+from kisscluster.configure.decide import hold, new_space, resource_text, steps
 from kisscluster.configure.decide.guest import with_metadata
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
@@ -84,7 +84,7 @@ class Actor:
                 os.rename(state.path(planned_file(step.old)), state.path(planned_file(step.new)))
                 sync(os.path.dirname(state.path(planned_file(step.new))))
             case steps.HoldDown():
-                self._hold_down(step.guest)
+                self._hold_down(step.guest, step.fills)
             case steps.KeepStopped():
                 set_flag(call, self.local, Flags.STOPPED / step.guest, True, steps.RENAMED)
             case steps.MoveSettings():
@@ -124,13 +124,13 @@ class Actor:
                 return self._await_start(step)
         return step.words
 
-    def _hold_down(self, name: str) -> None:
+    def _hold_down(self, name: str, fills: list[int]) -> None:
         """The flag would stop a guest that has started since the plan was made."""
         with self.call.locked(Lock.GUEST.of(name)):
             vm = state_files.vm_facts(self.local, name, "")
             if vm.primary or vm.peer_primary or vm.unfinished not in ("", CONFIGURE):
                 raise Failure(Exit.UNSAFE, f"its disks have come into use {MEANWHILE}")
-            set_flag(self.call, self.local, Flags.UNFINISHED / name, True, f"{self.local.config.me.name} {CONFIGURE}")
+            set_flag(self.call, self.local, Flags.UNFINISHED / name, True, hold.text(self.local.config.me.name, fills))
 
     def _zero(self, step: steps.Zeroing) -> None:
         begun, deadline = clock.monotonic(), inf if step.seconds is None else self.begun + step.seconds
@@ -148,10 +148,12 @@ class Actor:
         demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT).checked(f"drbdadm secondary {name}")
 
     @contextmanager
-    def _primary(self, name: str) -> Iterator[None]:
-        """The lock keeps kc-promote and kc-demote out."""
-        with self.call.locked(Lock.GUEST.of(name)), self._promoted(name):
-            yield
+    def _primary(self, step: steps.CopyPiece) -> Iterator[None]:
+        """The first lock shows kc-failover why the disk is primary. The second keeps kc-promote and kc-demote out."""
+        with self.call.locked(Lock.REWRITE.of(step.guest)), self.call.locked(Lock.GUEST.of(step.guest)):
+            self._check_may_copy(step)
+            with self._promoted(step.guest):
+                yield
 
     @contextmanager
     def _promoted(self, name: str) -> Iterator[None]:
@@ -308,11 +310,21 @@ class Actor:
             change(self.call, "kc-monitor", name, "qmp", "block_resize", arguments)
         return True
 
-    def _copy(self, step: steps.CopyPiece) -> None:
+    def _check_may_copy(self, step: steps.CopyPiece) -> None:
         """The plan may be hours old, and a playbook on another machine may have finished this guest."""
-        if not self.local.state.has(Var.IMPORT.of(step.guest)) or step.guest in vm_names(self.local.config):
-            raise Failure(Exit.UNSAFE, f"the guest was filled {MEANWHILE}")
-        with self._primary(step.guest):
+        name, local = step.guest, self.local
+        if not step.added:
+            if not local.state.has(Var.IMPORT.of(name)) or name in vm_names(local.config):
+                raise Failure(Exit.UNSAFE, f"the guest was filled {MEANWHILE}")
+            return
+        is_only_node = state_files.node_facts(local).missing
+        if not (is_only_node or self._wait_for_drbd(name, lambda state: state.even, CONNECT_TIMEOUT)):
+            raise Failure(Exit.AGAIN, "its disks are not in sync: see kc-status, and then run kc-configure again")
+        if step.added not in hold.filling(state_files.read_flag(local, Flags.UNFINISHED / name)):
+            raise Failure(Exit.UNSAFE, f"{volume_name(step.added)} has come into use {MEANWHILE}")
+
+    def _copy(self, step: steps.CopyPiece) -> None:
+        with self._primary(step):
             done = self.call.runner.do(*step.argv, timeout=PIECE_TIMEOUT)
             if done.status:
                 raise Failure(Exit.UNAVAILABLE, done.message or f"the copy ended with status {done.status}")

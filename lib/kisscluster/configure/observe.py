@@ -18,19 +18,19 @@ from kisscluster.base.state_types import FlagFolder, VarFolder
 from kisscluster.cluster.decide.drbd_config import LAST_WORD
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.decide.drbd_version import unfit_drbd
-from kisscluster.cluster.decide.facts import CONFIGURE, version_key
+from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, seed_disk
-from kisscluster.configure.decide import stages, steps
+from kisscluster.configure.decide import hold, stages, steps
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
 from kisscluster.configure.decide.facts import Data, Image, Node, Request, Resource, Volume
 from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.hypervisor import hardware, machine_types
 from kisscluster.images import api as images
 
-ABSENT_CARDS_SINCE = "0.11"
+ABSENT_CARDS_SINCE = ADDED_IMAGES_SINCE = "0.11"
 USABLE = ("Outdated", "Consistent", "UpToDate")
 NVRAM_HEADER = hardware.VARIABLES.to_bytes(8, "little") + b"_FVH"  # from byte 32 on; the 2 MB firmware has another
 TPM_MAGIC = b"nilmptws"  # the first bytes of swtpm's state
@@ -45,10 +45,12 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     node.confs = {name: read_text(f"{config.vm_folder}/{name}.conf") for name in vm_names(config)}
     states = kernel.read()
     node.resources = dict(_resources(call, node.name, states))
-    node.marks, node.flags = _marks(local), _flags(local)
-    texts = _texts(local, node.flags, Flags.UNFINISHED)
-    node.held = {name for name, text in texts.items() if text.partition(" ")[2] == CONFIGURE}
-    node.renamed = {name for name, text in _texts(local, node.flags, Flags.STOPPED).items() if text == steps.RENAMED}
+    unfinished, stopped = _flags(local, Flags.UNFINISHED), _flags(local, Flags.STOPPED)
+    node.marks, node.holds = _marks(local), {name: str(flag) for name, flag in unfinished.items()}
+    node.flags = {Flags.UNFINISHED / name for name, flag in unfinished.items() if flag.yes}
+    node.flags |= {Flags.STOPPED / name for name, flag in stopped.items() if flag.yes}
+    node.held = {name for name, flag in unfinished.items() if hold.is_ours(flag)}
+    node.renamed = {name for name, flag in stopped.items() if flag.yes and flag.text == steps.RENAMED}
     node.register = {name: local.state.read(Var.REGISTER / name) or "" for name in local.state.names(Var.REGISTER)}
     node.random = os.urandom(16).hex()
     node.unfinished = set(local.run.names(Run.CONFIGURE))
@@ -59,20 +61,33 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
         if not definition.errors():
             _add_disks(call, node, definition, folder)
             if not definition.absent:
-                _check_peer(local, definition)
+                added = _may_be_added(node, definition)
+                _check_peer(local, definition, added)
+                _add_images(node, definition, added if definition.name in node.confs else definition.copies)
                 node.newer_images.update(_newer_images(definition, f"{config.vm_folder}/{definition.name}.conf"))
-            if not definition.absent and definition.name not in node.confs:
-                _add_images(node, definition)
-                if any(copy.is_seed for copy in definition.copies):
+                if definition.name not in node.confs and any(copy.is_seed for copy in definition.copies):
                     seed_disk.add_facts(node, config)
     return node
 
 
-def _check_peer(local: LocalNode, definition: Definition) -> None:
+def _may_be_added(node: Node, definition: Definition) -> list[Copy]:
+    """The images of those disks that an existing guest lacks here, or that are being filled."""
+    names = node.confs.keys() & node.resources.keys() & {definition.name, definition.was}
+    filling = hold.filling(Flag.parse(node.holds.get(definition.name)))
+    return [
+        copy
+        for copy in definition.further_copies
+        if copy.volume in filling or any(not node.resources[name].has(copy.volume) for name in names)
+    ]
+
+
+def _check_peer(local: LocalNode, definition: Definition, added: list[Copy]) -> None:
     """The planner cannot explain this, because it runs on the older node."""
-    version = local.run.read(Run.VERSION.peer) or local.state.read(Var.MET) or ABSENT_CARDS_SINCE
-    if any(map(is_absent, definition.bridges)) and version_key(version) < version_key(ABSENT_CARDS_SINCE):
-        peer = local.config.peer.name
+    peer = local.config.peer.name
+    if added and (version := state_files.older_peer(local, ADDED_IMAGES_SINCE)):
+        why = f"{peer} has KISScluster {version}, which would leave the added disk empty: upgrade {peer} first"
+        raise Failure(Exit.CONFIG, definition.wrong("import", why, added[0].file).line)
+    if any(map(is_absent, definition.bridges)) and (version := state_files.older_peer(local, ABSENT_CARDS_SINCE)):
         why = f"{peer} has KISScluster {version}, which cannot start a guest with an absent card: upgrade {peer} first"
         raise Failure(Exit.CONFIG, definition.wrong("bridge", why).line)
 
@@ -123,19 +138,10 @@ def _marks(local: LocalNode) -> set[str]:
     return imports | {folder + name for folder in folders for name in local.state.names(VarFolder(folder))}
 
 
-def _flags(local: LocalNode) -> set[str]:
-    return {
-        kind / name
-        for kind in (Flags.UNFINISHED, Flags.STOPPED)
-        for name in {*local.state.names(Var.WORDS.folder(kind)), *local.run.names(Run.LOCAL.peer.folder(kind))}
-        if state_files.read_flag(local, kind / name).yes
-    }
-
-
-def _texts(local: LocalNode, flags: set[str], kind: FlagFolder) -> dict[str, str]:
-    """Of the flags of that kind that are set, by guest."""
-    names = (flag.removeprefix(kind.prefix) for flag in flags if flag.startswith(kind.prefix))
-    return {name: state_files.read_flag(local, kind / name).text for name in names}
+def _flags(local: LocalNode, kind: FlagFolder) -> dict[str, Flag]:
+    """By guest."""
+    names = {*local.state.names(Var.WORDS.folder(kind)), *local.run.names(Run.LOCAL.peer.folder(kind))}
+    return {name: state_files.read_flag(local, kind / name) for name in names}
 
 
 def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:
@@ -187,13 +193,13 @@ def _data(call: Call, program: list[str], *volume: str) -> str:
     return Data.WRITTEN if moved else f"{program[0]}: {done.message or dump.message}"
 
 
-def _add_images(node: Node, definition: Definition) -> None:
+def _add_images(node: Node, definition: Definition, copies: list[Copy]) -> None:
     if definition.values["node"] not in (node.name, node.missing):
         return
     lost = Image(f"no such file on {node.name}, its home node")
-    if (iso := definition.values.get("iso")) and not os.path.isfile(iso):
+    if definition.name not in node.confs and (iso := definition.values.get("iso")) and not os.path.isfile(iso):
         node.images[f"{definition.name}/iso"] = lost
-    for copy in definition.copies:
+    for copy in copies:
         volume = f"{definition.name}/{copy.volume}"
         if copy.is_seed:
             has_keys = definition.seed_settings.get("ssh_keys") != []

@@ -118,7 +118,7 @@ def test_guest_is_neither_started_nor_restored_while_the_removal_is_unfinished(p
         node.attach("mail")
     for argv in (["kc-vm-start", "mail"], ["kc-restore", "--yes", "mail"], ["kc-status"]):
         done = pair.commands.run("node1", argv)
-        assert done.status and re.search("the removal of .* is not finished", done.text), done.text
+        assert done.status and re.search("the import or removal of .* is not finished", done.text), done.text
     run(pair, "kc-configure")
     run(pair, "kc-vm-start mail")
     assert list(pair.qemus) == ["mail"]

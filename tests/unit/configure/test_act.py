@@ -55,6 +55,12 @@ def grow_and_add(pair: Pair) -> Images:
     return {"old": {"/dev/vg0/old": data}}
 
 
+def add_an_image(pair: Pair) -> Images:
+    data, image = existing(pair), pair.image("added")
+    pair.define("old", disks=["1M", "1M"], **{"import": ["none", image]})
+    return {"old": {"/dev/vg0/old": data, "/dev/vg0/old.1": image}}
+
+
 def rename(pair: Pair) -> Images:
     data = existing(pair)
     for node in pair.nodes:
@@ -113,6 +119,10 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
                 assert not any(FRESH in one.ids.values() or any(one.state.glob("import.*")) for one in pair.nodes)
         if pair.node1.up.get("old", {}).keys() ^ pair.node2.up.get("old", {}).keys() and "/dev/vg0/old.2" in node.tags:
             assert all((one.state / "words/unfinished/old").read_text().startswith("yes") for one in pair.nodes)
+        added = pair.base / "added.raw"
+        is_added = added.exists() and 1 in node.up.get("old", {})
+        if is_added and not node.device("old", 1).read_bytes().startswith(added.read_bytes()):
+            assert all((one.state / "words/unfinished/old").read_text().startswith("yes") for one in pair.nodes)
         if node.name == victim:
             changes.append(what)
             if len(changes) == number or (len(changes) > number > 0 and isinstance(error, Died)):
@@ -129,7 +139,7 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
 ])
 @pytest.mark.parametrize("victim", ["node1", pytest.param("node2", marks=pytest.mark.hours)])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk,
-                                  remove_a_disk])
+                                  remove_a_disk, pytest.param(add_an_image, marks=pytest.mark.hours)])
 def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
     tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
 ) -> None:

@@ -37,7 +37,8 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
         raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are being overwritten: it starts after that")
     if not getattr(call.options, "unfinished", False):
         if facts.unfinished == CONFIGURE:
-            raise Failure(Exit.UNSAFE, f"{facts.name}: the removal of a disk is not finished: type {CONFIGURE}")
+            why = f"the import or removal of a disk is not finished: type {CONFIGURE}"
+            raise Failure(Exit.UNSAFE, f"{facts.name}: {why}")
         line = facts.unfinished
         if facts.begun_there:
             line += f" (on {local.config.peer.name})"

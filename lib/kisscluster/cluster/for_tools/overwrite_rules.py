@@ -15,7 +15,7 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
     if vm.split_brain:
         return f"both copies of its disks were written to: first kc-resolve {vm.name}"
     if vm.unfinished == CONFIGURE:
-        return f"the removal of one of its disks is not finished: first type {CONFIGURE}"
+        return f"the import or removal of one of its disks is not finished: first type {CONFIGURE}"
     if vm.moving:
         return "it is migrating: try again afterwards"
     if is_overwritten(node, vm):

@@ -167,10 +167,10 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: Pending = NOT_PENDING) ->
 
 
 def _unfinished(node: NodeFacts, vm: VmFacts) -> list[Problem]:
-    if vm.unfinished == CONFIGURE:
-        return [problem("unfinished:removal", vm.name)]
     if is_overwritten(node, vm) or vm.untouched:
         return []
+    if vm.unfinished == CONFIGURE:
+        return [problem("unfinished:removal", vm.name)]
     if vm.rewriting is None and not vm.begun_there:
         return [problem("unseen:restore", vm.name, command=vm.unfinished)]
     return [problem("unfinished:interrupted", vm.name, PEER if vm.begun_there else "", command=vm.unfinished)]

@@ -19,6 +19,7 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_
 
 IMAGE_KEYS = ("import", *(extra.image_key for extra in EXTRA_VOLUMES.values()))
 OWN_KEYS = ("state", "disks", "pool", "iso", "remove_disks", "was", *IMAGE_KEYS)  # beside those of vm/NAME.conf
+NO_IMAGE = "none"  # in `import`: the place of a disk that gets no image
 REQUIRED = ("node", "memory", "cpus", "bridge", "disks")
 EXTRA_SIZE = 4 * MIB
 OWN_FILE = "expected only in the file of the guest that is to be removed"
@@ -36,7 +37,7 @@ class Error(NamedTuple):
 
 
 class Copy(NamedTuple):
-    """A file that fills a volume of a new guest. An empty `format` has to be detected."""
+    """A file that fills a new volume. An empty `format` has to be detected."""
 
     key: str
     volume: int
@@ -109,7 +110,7 @@ class Definition:
         """A guest can write an image's header to its raw disk, so a known ending counts more than the content."""
         out = []
         for volume, image in enumerate(self.listed("import")):
-            if volume in self.absent_disks:
+            if volume in self.absent_disks or image == NO_IMAGE:
                 continue
             if cloud_init.is_entry(image):
                 out.append(Copy("import", volume, self.seed_settings.get("user_data", ""), "raw", is_seed=True))
@@ -121,6 +122,12 @@ class Definition:
             if file := self.values.get(extra.image_key):
                 out.append(Copy(extra.image_key, volume, file, "qcow2" if file.endswith(".qcow2") else "raw"))
         return out
+
+    @property
+    def further_copies(self) -> list[Copy]:
+        """Those that may fill a disk of an existing guest. cloud-init and defaults.yml are meant for new guests."""
+        own = [] if "import" in self.inherited else self.copies
+        return [copy for copy in own if 0 < copy.volume < FIRMWARE_VOLUME and not copy.is_seed]
 
     def error(self, text: str, key: str = "") -> Error:
         return Error(self.file, f"{self.file}: {text}", key)
@@ -177,7 +184,7 @@ class Definition:
     def _seed_errors(self) -> Iterator[Error]:
         entries = self.listed("import")
         seeds = list(filter(cloud_init.is_entry, entries))
-        if seeds and (len(seeds) > 1 or seeds[0] is entries[0]):
+        if seeds and (len(seeds) > 1 or seeds[0] is entries[0] or entries[0] == NO_IMAGE):
             yield self.error("key cloud_init: expected it once in import, after the image that boots", "import")
         for entry in seeds:
             yield from (self.error(text, "import") for text in cloud_init.errors(entry))
@@ -192,7 +199,7 @@ class Definition:
         elif not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not are_disks(sizes):
             yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks; absent removes one")
         elif not unused.issubset(self.absent_disks):
-            yield self.wrong("import", "expected absent only in the place of an absent disk")
+            yield self.wrong("import", f"expected absent only in the place of an absent disk, and else {NO_IMAGE}")
         elif len(images) > len(sizes):
             yield self.wrong("import", "expected no more images than disks")
         elif len(self.listed("import")) > len(sizes):
@@ -202,7 +209,8 @@ class Definition:
         if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
             yield self.wrong("pool", "expected a volume group, or a directory for files")
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]
-        for key, entry in [*files, *(("import", image) for image in images if not is_absent(image))]:
+        files += [("import", image) for image in images if not is_absent(image) and image != NO_IMAGE]
+        for key, entry in files:
             file = entry.get("file", entry) if key == "import" and isinstance(entry, dict) else entry
             if found := re.match(r"(?:{')?(cloud.?init)(?:'|$)", str(file), re.I):
                 yield self.wrong(key, "expected `cloud_init: {}`, with any settings in the braces", found[1])

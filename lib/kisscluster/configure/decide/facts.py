@@ -149,7 +149,8 @@ class Node:
     sectors: dict[str, int] = field(default_factory=dict)  # bytes, by volume group or by the path of a device
     marks: set[str] = field(default_factory=set)  # the state files that exist
     flags: set[str] = field(default_factory=set)  # those that are set
-    held: set[str] = field(default_factory=set)  # the guests that an earlier run keeps down, to remove a disk
+    held: set[str] = field(default_factory=set)  # the guests that an earlier run keeps down, to remove or fill a disk
+    holds: dict[str, str] = field(default_factory=dict)  # the line of each guest's flag `unfinished`, set or not
     renamed: set[str] = field(default_factory=set)  # the guests that have not started since they got their name
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD

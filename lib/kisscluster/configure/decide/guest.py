@@ -14,9 +14,10 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.drbd_config import absent_volumes, is_bad_size
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.configure.decide import conf_text, resource_text
+from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.configure.decide import conf_text, hold, resource_text
 from kisscluster.configure.decide.cloud_init import Seed
-from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
+from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition
 from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume, pool_of, removal_key
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
@@ -157,7 +158,7 @@ class Guest:
 
     @property
     def exists(self) -> bool:
-        """A node has its configuration, so it may have run. Its disks are never filled again."""
+        """A node has its configuration, so it may have run. Only a disk that it gains is filled."""
         return any(self.name in node.confs or self.old_name in node.confs for node in self.nodes)
 
     def name_on(self, node: Node) -> str:
@@ -227,6 +228,24 @@ class Guest:
         ours = not any(self.is_theirs(node, volume) for node in self.nodes for volume in self.volumes)
         may_overwrite = blank or (self.half_filled and ours)
         return bool(copies) and not self.exists and may_overwrite
+
+    @cached_property
+    def filling(self) -> set[int]:
+        """The disks that an interrupted run has begun to add from an image. The guest has not run since."""
+        return hold.filling(max(Flag.parse(node.holds.get(self.name)) for node in self.nodes))
+
+    @cached_property
+    def added(self) -> list[Copy]:
+        """The images that are copied now to further disks. No other disk of an existing guest is overwritten."""
+        resources = list(filter(None, map(self.resource, self.nodes)))
+        new = [number for number in self.blank if resources and not any(found.has(number) for found in resources)]
+        unused = self.filling.union(new if self.exists else ())
+        return [] if self.fills else [copy for copy in self.definition.further_copies if copy.volume in unused]
+
+    @property
+    def copies(self) -> list[Copy]:
+        """All images that are copied now."""
+        return self.definition.copies if self.fills else self.added
 
     @cached_property
     def seed(self) -> Seed | None:

@@ -27,7 +27,10 @@ def _unzeroed(guest: Guest, node: Node, volume: Volume) -> int:
 
 
 def _overwritten(guest: Guest, node: Node, volume: Volume) -> int:
-    """Bytes at the beginning of a new disk that its image fills, or else a resync from the other copy."""
+    """Bytes at the beginning of a new disk that its image fills, or else a resync from the other copy.
+
+    An added disk is zeroed also below its image: `kc-vm-start --unfinished` would show the old data there.
+    """
     if guest.fills:
         copies = [copy for copy in guest.definition.copies if copy.volume == volume.number and not copy.is_seed]
         filled = guest.home.images[f"{guest.name}/{volume.number}"].size if copies else 0

@@ -32,6 +32,12 @@ class Record(Numbers):
         kept = {key: value for key, value in entry.items() if key not in ("port", "disks", *EXTRA_KEYS)}
         return cls(entry["port"], [Volume(number, one["minor"], one["path"]) for number, one in disks.items()], kept)
 
+    @property
+    def images(self) -> list[Any]:
+        """The entries of `import` that its disks were filled from."""
+        found = self.kept.get("import")
+        return found if isinstance(found, list) else []
+
     def entry(self) -> dict[str, Any]:
         disks = {one.number: {"minor": one.minor, "path": one.path} for one in self.volumes}
         extras = {key: disks.pop(number) for key, number in EXTRA_KEYS.items() if number in disks}

@@ -10,7 +10,7 @@ from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import GIB
 from kisscluster.configure.decide import new_space, numbers, refusals, seed_refusals, stages, suspicions
-from kisscluster.configure.decide.definitions import Definition, Error, Folder
+from kisscluster.configure.decide.definitions import NO_IMAGE, Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
 from kisscluster.configure.decide.numbers import Ledger, Record
@@ -104,6 +104,10 @@ class Attempt:
             kept["import"] = deepcopy(images)  # YAML would write a shared list as an alias
         elif 0 in guest.blank and not guest.exists:
             kept.pop("import", None)
+        for copy in guest.added:
+            entries = guest.record.images + [NO_IMAGE] * (copy.volume + 1 - len(guest.record.images))
+            entries[copy.volume] = deepcopy(images[copy.volume])
+            kept["import"] = entries
 
     def _refusals(self) -> list[Error]:
         orphans = [name for name in self.undefined if name in self.folder.numbers]
@@ -111,7 +115,7 @@ class Attempt:
         errors += [error for guest in self.absent for error in refusals.doubts(guest.definition, False)[0]]
         for guest in self.present:
             changed = any(node.confs.get(guest.name) != guest.conf for node in self.nodes)
-            doubts, warnings = refusals.doubts(guest.definition, changed, guest.fills)
+            doubts, warnings = refusals.doubts(guest.definition, changed, bool(guest.copies))
             errors += refusals.of_guest(guest, orphans) + doubts
             errors += seed_refusals.of_guest(guest, self.folder.all.values())
             self.notes += warnings + refusals.ignored_image(guest) + list(suspicions.of_guest(guest))
@@ -145,18 +149,20 @@ class Attempt:
         for is_slow in (False, True):
             guests = [guest for guest in self.present if (guest.name in slow) == is_slow]
             out += rounds(guests, new_space.provide)
-            out += rounds(guests, stages.attach, stages.mirror, self.register.forget_removals, stages.let_start)
+            ready = [guest for guest in guests if not guest.copies]
+            out += rounds(guests, stages.attach, stages.mirror, self.register.forget_removals)
+            out += rounds(ready, stages.let_start)
             out += rounds(guests, stages.enlarge, stages.grow)
-            out += rounds([guest for guest in guests if not guest.fills], *last)
-        for guest in [guest for guest in self.present if guest.fills]:
+            out += rounds(ready, *last)
+        for guest in [guest for guest in self.present if guest.copies]:
             out += [[piece] for piece in pieces[guest.name]]
-            out += rounds([guest], *last)
+            out += rounds([guest], *last, stages.let_start)
         return list(filter(None, out))
 
     def plan(self, refusal: Plan) -> Plan:
         entries = {name: record.entry() for name, record in self.ledger.records.items()}
         defined = self.folder.all
-        pieces = {guest.name: stages.pieces(guest) for guest in self.present if guest.fills}
+        pieces = {guest.name: stages.pieces(guest) for guest in self.present if guest.copies}
         # a guest whose file was renamed without `was` must not be offered for removal
         undefined = [UNDEFINED.format(name) for name in self.undefined if name not in refusal.old_names]
         seeds = [guest.seed.announcement for guest in self.present if guest.seed]

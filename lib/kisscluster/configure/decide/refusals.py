@@ -12,7 +12,7 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
 from kisscluster.configure.decide import bad_sizes, cards, cloud_init, conf_text, new_space, resource_text
-from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
+from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, NO_IMAGE, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import (
     NEW_TAG,
     OWN_TAG,
@@ -136,7 +136,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:
         errors += [guest.definition.wrong("was", why, guest.old_name) for why in _of_rename(guest, guest.old_name)]
-    errors += [*cards.errors(guest), *_inserted_disk(guest)]
+    errors += [*_of_copies(guest), *_of_added(guest), *cards.errors(guest), *_inserted_disk(guest)]
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
@@ -183,12 +183,14 @@ def _of_images(guest: Guest) -> Iterator[Error]:
     if 0 in guest.blank and (why := home.images.get(f"{guest.name}/iso", Image()).refusal):
         yield definition.wrong("iso", why)
     for number, entry in enumerate(definition.listed("import")):
-        if 0 in guest.blank and number in guest.absent_disks and not is_absent(entry):
+        if 0 in guest.blank and number in guest.absent_disks and not is_absent(entry) and entry != NO_IMAGE:
             yield definition.wrong("import", f"disk {number} is absent: expected absent in its place here, too", entry)
-    if not guest.fills:
-        return
-    for copy in definition.copies:
-        image, room = home.images[f"{guest.name}/{copy.volume}"], guest.sizes[copy.volume]
+
+
+def _of_copies(guest: Guest) -> Iterator[Error]:
+    definition, unseen = guest.definition, Image(f"{guest.home.name} has not examined it: run kc-configure again")
+    for copy in guest.copies:
+        image, room = guest.home.images.get(f"{guest.name}/{copy.volume}", unseen), guest.sizes[copy.volume]
         if image.refusal and copy.is_seed:
             yield definition.error(image.refusal)
         elif image.refusal:
@@ -198,21 +200,45 @@ def _of_images(guest: Guest) -> Iterator[Error]:
             yield definition.wrong("disks", why)
 
 
+def _of_added(guest: Guest) -> Iterator[Error]:
+    """Nothing may let the guest start beside a half-filled disk. A refusal also leaves it down."""
+    definition = guest.definition
+    for number in sorted(guest.filling - {*guest.blank, *guest.absent_disks, *(copy.volume for copy in guest.copies)}):
+        why = f"disk {number} may hold only part of an image: name the image with the key import"
+        yield definition.error(f"{why}, or remove that disk with absent in `disks`")
+    if not guest.added or guest.filling:
+        return
+    if any(Flags.UNFINISHED / guest.name in node.flags and guest.name not in node.held for node in guest.nodes):
+        yield definition.wrong("import", "a disk cannot be filled while a restore or rollback is unfinished")
+    elif guest.old_name:
+        yield definition.wrong("import", "expected the rename and the new disk each in a run of its own")
+    elif len(guest.nodes) > 1 and not all(state and state.even for state in map(guest.state, guest.nodes)):
+        yield definition.wrong("import", "a disk can be filled only while both copies are in sync: see kc-status")
+
+
+def _other_images(guest: Guest) -> list[object]:
+    """The entries of `import` that name an image for a disk that was not filled from it."""
+    kept = dict(enumerate(guest.record.images))
+    disks = {volume.number for volume in guest.volumes} or {0}
+    named = [(number, entry) for number, entry in enumerate(guest.definition.listed("import")) if number in disks]
+    return [entry for number, entry in named if entry not in (NO_IMAGE, kept.get(number))]
+
+
 def _has_its_images(guest: Guest) -> bool:
     """Its disks were filled before. A newer image in defaults.yml is meant for new disks only."""
     definition = guest.definition
-    same = definition.listed("import") == guest.record.kept.get("import")
+    same = not _other_images(guest)
     kept = "import" in definition.inherited and not any(guest.is_theirs(node, guest.volumes[0]) for node in guest.nodes)
-    return (same or kept) and not any(copy.volume in guest.blank for copy in definition.copies)
+    empty = [copy for copy in definition.copies if copy.volume in guest.blank and copy not in guest.added]
+    return (same or kept) and not empty
 
 
 def ignored_image(guest: Guest) -> list[str]:
     """A warning in every run, while `import` names an image that an existing guest was not filled from."""
     definition = guest.definition
-    images = definition.listed("import")
-    if not guest.exists or "import" in definition.inherited or images in ([], guest.record.kept.get("import")):
+    if not guest.exists or "import" in definition.inherited or not _other_images(guest):
         return []
-    if any(map(cloud_init.is_entry, images)):
+    if any(map(cloud_init.is_entry, definition.listed("import"))):
         why = f"a change cannot reach {guest.name}, which already has its disks. "
         why += "Make it inside the guest, and delete `import` from this file. "
         why += f"Or create the guest anew, {_anew(guest.name)}"
@@ -225,8 +251,9 @@ def replaced_images(guest: Guest) -> Iterator[str]:
     """A warning for a new image at the path that a disk was filled from. A cloud image is renewed for new guests."""
     definition, images = guest.definition, guest.definition.listed("import")
     is_own = "import" not in definition.inherited and not any(map(cloud_init.is_entry, images))
-    for copy in definition.copies if is_own and images == guest.record.kept.get("import") else ():
-        if f"{guest.name}/{copy.volume}" in guest.home.newer_images:
+    for copy in definition.copies if is_own and not _other_images(guest) else ():
+        is_imported = copy not in guest.added and any(volume.number == copy.volume for volume in guest.volumes)
+        if is_imported and f"{guest.name}/{copy.volume}" in guest.home.newer_images:
             why = f"this file has changed, but {volume_name(copy.volume)} was imported before, and keeps its data. "
             why += f"Remove the key, or import again, {_anew(guest.name)}"
             yield definition.wrong(copy.key, why, copy.file).line

@@ -12,7 +12,8 @@ from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP
 from kisscluster.base.definition_text import MIB, size_text
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.configure.decide import conf_text, new_space, steps
+from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.configure.decide import conf_text, hold, new_space, steps
 from kisscluster.configure.decide.facts import Data, Node, Volume
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, without_metadata
 from kisscluster.configure.decide.steps import Step
@@ -48,8 +49,10 @@ def mark(guest: Guest, node: Node) -> Iterator[Step]:
         yield from _unmark(node, [Var.IMPORT], guest.old_name)
     if _is_being_renamed(guest) and guest.name not in node.renamed:
         yield steps.KeepStopped()
-    if _must_stay_down(guest) and guest.name not in node.held:
-        yield steps.HoldDown()
+    fills = guest.filling | {copy.volume for copy in guest.added}
+    is_held = guest.name in node.held and fills == hold.filling(Flag.parse(node.holds.get(guest.name)))
+    if _must_stay_down(guest) and not is_held:
+        yield steps.HoldDown(sorted(fills))
 
 
 def _is_being_renamed(guest: Guest) -> bool:
@@ -58,8 +61,8 @@ def _is_being_renamed(guest: Guest) -> bool:
 
 
 def _must_stay_down(guest: Guest) -> bool:
-    """The nodes are about to have different volumes. A rename takes the guest away from both first."""
-    return bool(guest.dropped) and guest.exists and not guest.old_name
+    """The nodes are about to have different volumes, or a half-filled one. A rename takes the guest away first."""
+    return bool(guest.added) or (bool(guest.dropped) and guest.exists and not guest.old_name)
 
 
 def release(guest: Guest, node: Node) -> Iterator[Step]:
@@ -134,7 +137,8 @@ def _attach_words(guest: Guest, node: Node, rewritten: bool) -> str:
         return ""
     if guest.blank or guest.dropped:
         removed = [f"{volume_name(number)} removed" for number in guest.dropped]
-        return ", ".join([*removed, *(f"new empty {volume_name(number)}" for number in guest.blank)])
+        empty = [number for number in guest.blank if all(copy.volume != number for copy in guest.added)]
+        return ", ".join([*removed, *(f"new empty {volume_name(number)}" for number in empty)])
     if any(guest.is_empty(node, volume) for volume in guest.volumes):
         return f"new copy on {node.name}, DRBD fills it"
     return f"DRBD resource {'rewritten' if rewritten else 'brought up'} on {node.name}"
@@ -153,7 +157,7 @@ def mirror(guest: Guest, node: Node) -> Iterator[Step]:
 
 
 def let_start(guest: Guest, node: Node) -> Iterator[Step]:
-    """Both nodes have the same volumes again."""
+    """Both nodes have the same volumes again, and the added ones are filled."""
     if (guest.name in node.held or _must_stay_down(guest)) and not is_alone(guest.nodes):
         yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
@@ -183,16 +187,17 @@ def grow(guest: Guest, node: Node) -> Iterator[Step]:
 def pieces(guest: Guest) -> list[steps.CopyPiece]:
     """Each piece is a round of its own, so that the progress can be shown."""
     found = []
-    for copy in guest.definition.copies:
+    for copy in guest.copies:
         texts = []
         if copy.is_seed and guest.seed:
             mac = parsed(guest.name, guest.conf, guest.home).macs_in_use[0]
             texts = [guest.seed.meta_data, guest.seed.network_config(mac)]
-        found += [(argv + texts, size) for argv, size in guest.home.images[f"{guest.name}/{copy.volume}"].pieces]
-    sums = list(accumulate(size for _, size in found))
+        image, added = guest.home.images[f"{guest.name}/{copy.volume}"], 0 if guest.fills else copy.volume
+        found += [(argv + texts, size, added) for argv, size in image.pieces]
+    sums = list(accumulate(size for _, size, _ in found))
     return [
-        steps.CopyPiece(argv, size, done, sums[-1], guest=guest.name, node=guest.home.name)
-        for (argv, size), done in zip(found, sums, strict=True)
+        steps.CopyPiece(argv, size, done, sums[-1], added, guest=guest.name, node=guest.home.name)
+        for (argv, size, added), done in zip(found, sums, strict=True)
     ]
 
 
@@ -218,8 +223,12 @@ def finish(guest: Guest, node: Node) -> Iterator[Step]:
 
 
 def define(guest: Guest, node: Node) -> Iterator[Step]:
+    """Also after each import: the age of this file shows whether an image has changed since."""
+    words = [f"new {volume_name(copy.volume)} from {copy.file}" for copy in guest.added]
     if node.confs.get(guest.name) != guest.conf and not _joins(guest, node):
-        yield steps.Define(guest.conf, words=_define_words(guest, node))
+        words.append(_define_words(guest, node))
+    if words:
+        yield steps.Define(guest.conf, words=", ".join(words))
 
 
 def _define_words(guest: Guest, node: Node) -> str:

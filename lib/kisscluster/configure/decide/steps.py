@@ -36,7 +36,9 @@ class MoveMark(Step):
 
 @dataclass
 class HoldDown(Step):
-    """Set the flag `unfinished`, so that neither node starts the guest while their volumes differ."""
+    """Set the flag `unfinished`, so that neither node starts the guest while their volumes differ or are filled."""
+
+    fills: list[int] = field(default_factory=list)
 
 
 @dataclass
@@ -152,6 +154,7 @@ class CopyPiece(Step):
     size: int
     done: int  # bytes of all images after this piece
     total: int
+    added: int = 0  # the number of its disk, if the guest exists already
 
 
 @dataclass

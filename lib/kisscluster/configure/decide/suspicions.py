@@ -12,7 +12,7 @@ MOVE = "/usr/share/doc/kisscluster/replace.md"
 def of_guest(guest: Guest) -> Iterator[str]:
     yield from _removed_disks(guest)
     yield from _other_pool(guest)
-    for copy in guest.definition.copies if guest.fills else ():
+    for copy in guest.copies:
         image = guest.home.images.get(f"{guest.name}/{copy.volume}")
         if image and image.looks_like:
             why = f"it looks like {image.looks_like}, but is copied as raw. "

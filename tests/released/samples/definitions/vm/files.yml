@@ -1,0 +1,3 @@
+node: node1
+disks: [20G, 100G]
+import: [none, /srv/images/files.qcow2]

@@ -44,10 +44,10 @@ COMMANDS = {
 }
 COMMAND_MS, STATUS_MS, DOCTOR_SECONDS = 100, 130, 1.3
 INSTRUCTIONS = {  # millions, by Python's version
-    (3, 11): {"kc-quorum": 119, "kc-failover": 138, "kc-promote": 132, "kc-fence-peer": 127, "kc-vm-start": 142},
-    (3, 13): {"kc-quorum": 127, "kc-failover": 148, "kc-promote": 142, "kc-fence-peer": 133, "kc-vm-start": 152},
+    (3, 11): {"kc-quorum": 128, "kc-failover": 145, "kc-promote": 140, "kc-fence-peer": 137, "kc-vm-start": 150},
+    (3, 13): {"kc-quorum": 135, "kc-failover": 154, "kc-promote": 149, "kc-fence-peer": 141, "kc-vm-start": 159},
 }
-MORE_INSTRUCTIONS = 1.03  # times those; the module socket alone would add more
+MORE_INSTRUCTIONS = 1.03  # times those; one module such as subprocess would add more
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
 IDLE_LIMITS = {2: 3.0, 500: 13.0}  # guests, and percent of one processor

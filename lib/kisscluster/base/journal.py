@@ -1,8 +1,11 @@
 """Non-blocking logging. The journal can hang, for example on a dead disk, while a guest's writes wait for us."""
 
-import _socket  # the module socket only adds enums to what is used here, and takes 5 % of a short command's time
 import os
-from contextlib import closing, suppress
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from socket import socket as Socket
 
 WARNING, NOTICE, DEBUG = 4, 5, 7
 # With these lines, the journal shows every program of a failover. kc-log has better ones, and leaves them out.
@@ -26,14 +29,16 @@ def split_key(line: str) -> tuple[str, str]:
     return line.removesuffix(with_key("", key)), key
 
 
-def _connect(path: str, is_stream: bool) -> _socket.socket:
-    kind = _socket.SOCK_STREAM if is_stream else _socket.SOCK_DGRAM
-    out = _socket.socket(_socket.AF_UNIX, kind | _socket.SOCK_NONBLOCK | _socket.SOCK_CLOEXEC)
+def _connect(path: str, is_stream: bool) -> "Socket":
+    import socket  # slow to import, and most typed commands do not log here
+
+    kind = socket.SOCK_STREAM if is_stream else socket.SOCK_DGRAM
+    out = socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     out.connect(f"{os.environ.get('KC_ROOT', '')}{path}")
     return out
 
 
-def _stream(identifier: str, unit: str = "") -> _socket.socket:
+def _stream(identifier: str, unit: str = "") -> "Socket":
     """Like sd_journal_stream_fd(3). The kernel buffers the data until the journal reads it."""
     out = _connect("/run/systemd/journal/stdout", is_stream=True)
     out.send(f"{identifier}\n{unit}\n{NOTICE}\n1\n0\n0\n0\n".encode())
@@ -49,7 +54,7 @@ def redirect_stderr() -> None:
     identifier, _, unit = os.environ.get(OWN_UNIT, "").partition(" ")
     if not identifier or os.fstat(2).st_rdev != os.stat(os.devnull).st_rdev:
         return
-    with suppress(OSError), closing(_stream(identifier, unit)) as stream:
+    with suppress(OSError), _stream(identifier, unit) as stream:
         os.dup2(stream.fileno(), 2)
     stderr = os.fstat(2)
     os.environ["JOURNAL_STREAM"] = f"{stderr.st_dev}:{stderr.st_ino}"
@@ -58,8 +63,8 @@ def redirect_stderr() -> None:
 def log(identifier: str, line: str, level: int) -> None:
     """Log one line from a process that has no unit of its own."""
     try:
-        with closing(_connect("/dev/log", is_stream=False)) as out:
+        with _connect("/dev/log", is_stream=False) as out:
             out.send(f"<{DAEMON | level}>{identifier}: {line}".encode(errors="replace"))
     except OSError:  # the datagram queue is short
-        with suppress(OSError), closing(_stream(identifier)) as out:
+        with suppress(OSError), _stream(identifier) as out:
             out.send(f"<{level}>{line}\n".encode(errors="replace"))

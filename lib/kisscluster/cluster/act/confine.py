@@ -3,10 +3,10 @@
 The limits are not in the unit's file: a daemon-reload would apply them to running guests, whatever those need.
 """
 
-import _socket  # as in base/journal.py
 import os
+import socket
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
@@ -31,7 +31,7 @@ def own_cgroup() -> str:
 
 def is_filtered() -> bool:
     """Send a packet to ourselves. Without BPF, systemd accepts IPAddressDeny= and filters nothing."""
-    with closing(_socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)) as probe:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))
         try:
             probe.sendto(b"", probe.getsockname())

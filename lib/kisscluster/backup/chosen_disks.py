@@ -16,7 +16,8 @@ BY_WORD |= {extra.key: number for number, extra in EXTRA_VOLUMES.items()}
 
 def volume_number(word: str) -> int:
     if word not in BY_WORD:
-        raise argparse.ArgumentTypeError(f"{word!r}: expected the number of a disk, firmware or tpm")
+        expected = "the number of a disk, firmware or tpm; the first disk is 0. For several: --disk 0 --disk 1"
+        raise argparse.ArgumentTypeError(f"{word!r}: expected {expected}")
     return BY_WORD[word]
 
 

@@ -24,6 +24,7 @@ REQUIRED = ("node", "memory", "cpus", "bridge", "disks")
 EXTRA_SIZE = 4 * MIB
 OWN_FILE = "expected only in the file of the guest that is to be removed"
 ABSOLUTE = "expected a file's absolute path on the home node"
+OR_NO_IMAGE = f", or {NO_IMAGE} for a disk without an image, as in [{NO_IMAGE}, /srv/data.qcow2]"
 IN_IMPORT = "it belongs in import, after the image, as in import: [/srv/images/debian.qcow2, {cloud_init: {}}]"
 # a value of QEMU's -vnc; the display number is the port minus 5900
 DISPLAY, FIRST_DISPLAY = re.compile(r"socket|none|(unix:/[^,]+|[^,\s]*:([0-5]?\d{1,4}))(,.+)?"), 5900
@@ -201,7 +202,7 @@ class Definition:
         elif not unused.issubset(self.absent_disks):
             yield self.wrong("import", f"expected absent only in the place of an absent disk, and else {NO_IMAGE}")
         elif len(images) > len(sizes):
-            yield self.wrong("import", "expected no more images than disks")
+            yield self.wrong("import", "expected no more entries than `disks` has")
         elif len(self.listed("import")) > len(sizes):
             yield self.wrong("disks", "expected a further disk of 1M for cloud_init")
         elif why := skip_mistake(skipped, [number for number, size in enumerate(sizes) if size_of(size)]):
@@ -215,7 +216,7 @@ class Definition:
             if found := re.match(r"(?:{')?(cloud.?init)(?:'|$)", str(file), re.I):
                 yield self.wrong(key, "expected `cloud_init: {}`, with any settings in the braces", found[1])
             elif not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
-                yield self.wrong(key, ABSOLUTE, file)
+                yield self.wrong(key, ABSOLUTE + (OR_NO_IMAGE if key == "import" else ""), file)
             elif file != entry and (entry.keys() != {"file", "format"} or entry["format"] not in FORMATS):
                 yield self.wrong(key, f"expected file and format, one of {', '.join(FORMATS)}", entry)
         for number, setting in ((FIRMWARE_VOLUME, "firmware: uefi or secureboot"), (TPM_VOLUME, "tpm: yes")):

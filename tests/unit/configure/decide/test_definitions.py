@@ -43,7 +43,7 @@ from tests.unit.effort import computes_at_most
         ({"import": {"file": "/a", "format": "iso"}}, "expected file and format"),
         ({"import": [None]}, "absolute path"),
         ({"iso": "/srv/Größe 1.iso", "import": ["/srv/a b.img"]}, ""),
-        ({"import": ["/a", "/b"]}, "more images than disks"),
+        ({"import": ["/a", "/b"]}, "no more entries than `disks` has"),
         ({"state": "gone"}, "expected present or absent"),
         ({"remove_disks": True}, "only with state: absent"),
         ({"pool": "../x"}, "a volume group"),

@@ -243,7 +243,9 @@ def ignored_image(guest: Guest) -> list[str]:
         why += "Make it inside the guest, and delete `import` from this file. "
         why += f"Or create the guest anew, {_anew(guest.name)}"
         return [definition.error(f"key import: {why}").line]
-    why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
+    why = f"ignored, because {guest.name} already has its disks. Remove the key. "
+    why += "An image fills only a disk that is added in the same run, and has that disk's place in the list. "
+    why += f"To replace all disks and lose their data, {REMOVE_FIRST}"
     return [definition.wrong("import", why).line]
 
 

@@ -112,3 +112,21 @@ def test_disk_is_not_filled_once_the_guest_may_have_used_it(pair: Pair) -> None:
     assert "disk 1 has come into use" in pair.ask("node1", "take", [copy])["errors"][0][1]
     pair.apply()
     assert not pair.holds(ADDED, image) and OLD not in pair.node1.file(ADDED).read_bytes()
+
+
+@pytest.mark.parametrize("new", ["second", pytest.param("first", marks=pytest.mark.hours)])
+def test_retired_guest_gets_no_image_beside_a_used_disk(pair: Pair, new: str) -> None:
+    """After a failed copy, the mark of that import would let another image overwrite the used disk."""
+    if new == "first":
+        add(pair)
+        pair.apply()
+    pair.define("mail", state="absent")
+    pair.apply()
+    if new == "first":
+        for node in pair.nodes:
+            node.lose(FIRST)
+        pair.define("mail", disks=["1M", "2M"], **{"import": pair.image("other")})
+    else:
+        add(pair)
+    why = pair.refusal()
+    assert "never overwritten" in why and ("first bring the guest back" in why) == (new == "second")

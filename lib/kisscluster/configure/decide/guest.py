@@ -222,9 +222,12 @@ class Guest:
 
     @property
     def fills(self) -> bool:
-        """Its images are copied now. Nothing is overwritten but blank volumes, and what an interrupted copy left."""
+        """Its images are copied now. Nothing is overwritten but blank volumes, and what an interrupted copy left.
+
+        The mark of an import lets a later run overwrite any volume, so all must be blank, also those without an image.
+        """
         copies = self.definition.copies
-        blank = all(copy.volume in self.blank for copy in copies)
+        blank = {*(copy.volume for copy in copies), *(volume.number for volume in self.volumes)} <= set(self.blank)
         ours = not any(self.is_theirs(node, volume) for node in self.nodes for volume in self.volumes)
         may_overwrite = blank or (self.half_filled and ours)
         return bool(copies) and not self.exists and may_overwrite

@@ -179,6 +179,8 @@ def _of_images(guest: Guest) -> Iterator[Error]:
         yield definition.error(f"its disks may hold only part of an image: {remedy}. {mark}")
     elif definition.copies and not guest.fills and not _has_its_images(guest):
         why = f"its disks exist, and are never overwritten: remove the key, or {REMOVE_FIRST}"
+        if any(copy.volume in guest.blank for copy in definition.further_copies):
+            why += ". To add a disk from an image, first bring the guest back without that disk"
         yield definition.wrong("import", why)
     if 0 in guest.blank and (why := home.images.get(f"{guest.name}/iso", Image()).refusal):
         yield definition.wrong("iso", why)

@@ -29,7 +29,6 @@ from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.act.starting import start_guest
 from kisscluster.cluster.decide.drbd_config import absent_volumes
-from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
@@ -79,8 +78,9 @@ class Restore:
     def interrupted(self) -> bool:
         """This repeats a restore of the same disks, so their loss was confirmed already."""
         mark = read_flag(self.local, Flags.UNFINISHED / self.name)
-        is_same = chosen_disks.of_command(mark.text.partition(" ")[2]) == self.disks
-        return mark.yes and ROLLBACK not in mark.text and is_same
+        command = mark.text.partition(" ")[2]
+        is_restore = command.partition(" ")[0] == "kc-restore"
+        return mark.yes and is_restore and chosen_disks.of_command(command) == self.disks
 
     def draw(self, what: str, total: int, done: int) -> None:
         """A terabyte can take days, so the time limit begins anew with each step forward."""

@@ -108,6 +108,20 @@ def test_restore_asks_before_it_overwrites_the_kept_disks_of_a_retired_guest(
     assert own.read_text().startswith("state: absent") == bool(status)
 
 
+@pytest.mark.parametrize(("command", "asks"), [
+    ("kc-configure # fills 1", True),
+    pytest.param("kc-configure", True, marks=pytest.mark.hours),
+    pytest.param("kc-restore", False, marks=pytest.mark.hours),
+    pytest.param("kc-restore /b --as mail # not begun", False, marks=pytest.mark.hours),
+])
+def test_only_an_interrupted_restore_counts_as_consent_to_overwrite_kept_disks(
+        node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path, command: str, asks: bool) -> None:
+    put(node.etc / "definitions/vm/mail.yml", "state: absent\n")
+    node.facts({"local/unfinished/mail": f"yes 1 node1 {command}"})
+    done = node.call("kc-restore", str(backup), "--as", "mail")
+    assert (done.returncode, "their data will be lost" in done.stderr) == (107 if asks else 0, asks), done.stderr
+
+
 @pytest.mark.parametrize("args", [[], ["--as", "mail"]])
 def test_dry_run_of_a_restore_creates_no_new_guest(node: FakeNode, backup: Path, peer: Path, args: list[str]) -> None:
     (node.etc / "vm/web1.conf").unlink()

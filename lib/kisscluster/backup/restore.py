@@ -177,7 +177,9 @@ class Restore:
         wanted = {number: size for number, size in images.items() if number not in removed}
         if problems := misfits(wanted, there):
             fitting = {number for number, size in wanted.items() if size <= there.get(number, -1)}
-            if fitting - EXTRA_VOLUMES.keys() and not chosen_disks.refusal(facts, fitting, fitting):
+            if 0 not in fitting:  # today's system needs today's boot entries and TPM keys
+                fitting -= EXTRA_VOLUMES.keys()
+            if fitting and not chosen_disks.refusal(facts, fitting, fitting):
                 problems.append(f"to restore only what fits: {self.command(fitting)}")
             raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
         if why := chosen_disks.refusal(facts, self.disks, wanted):

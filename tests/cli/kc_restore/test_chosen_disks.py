@@ -104,6 +104,13 @@ def test_whole_restore_that_fails_for_one_disks_size_prints_the_command_for_the_
     assert node.call(*command).returncode == 0 and overwritten(disks) == [0, 100]
 
 
+def test_printed_command_keeps_the_firmware_variables_if_the_first_disk_stays(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    node.volumes("web1", SIZES | {0: MIB}, 21)
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert f"to restore only what fits: kc-restore --disk 1 {backup} " in done.stderr, done.stderr
+
+
 @pytest.mark.hours
 def test_only_the_first_disk_needs_the_backups_hardware(node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     edit(backup / "web1.yml", "clock: utc", "clock: localtime")

@@ -35,6 +35,7 @@ def remove(pair: Pair) -> None:
 def test_other_disks_keep_their_numbers_and_the_volume_stays_with_its_command(pair, mail):
     numbers = pair.numbers()
     remove(pair)
+    numbers["mail"]["import"][1] = "none"  # its image has left the definition
     assert volumes(pair) == [[0, 2], [0, 2]] and pair.numbers() == numbers
     assert pair.holds(MIDDLE, mail[1]) and pair.holds("/dev/vg0/mail.2", mail[2])
     again = pair.run()

@@ -6,7 +6,7 @@ import pytest
 
 from kisscluster.base.run import Completed
 from tests.lab.playbook import kind
-from tests.unit.configure.model import MIB, OLD, Pair
+from tests.unit.configure.model import MIB, OLD, Died, Pair
 
 FIRST, ADDED, FLAG = "/dev/vg0/mail", "/dev/vg0/mail.1", "words/unfinished/mail"
 
@@ -130,3 +130,39 @@ def test_retired_guest_gets_no_image_beside_a_used_disk(pair: Pair, new: str) ->
         add(pair)
     why = pair.refusal()
     assert "never overwritten" in why and ("first bring the guest back" in why) == (new == "second")
+
+
+def remove(pair: Pair, entry: str) -> None:
+    pair.define("mail", disks=["1M", "absent"], **{"import": ["none", entry]})
+    pair.apply()
+    for node in pair.nodes:
+        node.lose(ADDED)
+
+
+@pytest.mark.hours
+def test_entry_that_is_left_from_a_removed_disk_fills_no_new_one(pair: Pair) -> None:
+    image = add(pair)
+    pair.apply()
+    remove(pair, image)
+    add(pair)
+    assert pair.apply() == ["mail: new empty disk 1"]
+    assert not any(any(node.device("mail", 1).read_bytes()) for node in pair.nodes)
+
+
+@pytest.mark.hours
+def test_image_that_is_named_anew_fills_a_removed_place_also_if_the_run_ends_before_its_first_step(pair: Pair) -> None:
+    def die(*_: object) -> None:
+        raise Died
+
+    add(pair)
+    pair.apply()
+    remove(pair, "absent")
+    image = add(pair)
+    pair.before_change = die
+    assert pair.run().errors and not is_held(pair) and pair.numbers()["mail"]["import"][1] == image
+    pair.before_change = lambda *_: None
+    pair.apply()
+    assert pair.holds(ADDED, image)
+    remove(pair, image)
+    add(pair)
+    assert pair.apply() == ["mail: new empty disk 1"]

@@ -242,8 +242,16 @@ class Guest:
         """The images that are copied now to further disks. No other disk of an existing guest is overwritten."""
         resources = list(filter(None, map(self.resource, self.nodes)))
         new = [number for number in self.blank if resources and not any(found.has(number) for found in resources)]
-        unused = self.filling.union(new if self.exists else ())
+        unused = self.filling.union(set(new) - self._with_old_entry if self.exists else ())
         return [] if self.fills else [copy for copy in self.definition.further_copies if copy.volume in unused]
+
+    @property
+    def _with_old_entry(self) -> set[int]:
+        """The places in which `import` still names the image of a removed disk. A new disk there stays empty."""
+        pairs = enumerate(zip(self.definition.listed("import"), self.record.images, strict=False))
+        same = {number for number, (entry, kept) in pairs if entry == kept}
+        removed = {volume.number for volume in self.volumes if self.was_removed(volume)}
+        return (same & removed) - self.record.refilled
 
     @property
     def copies(self) -> list[Copy]:

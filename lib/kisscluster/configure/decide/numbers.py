@@ -38,6 +38,12 @@ class Record(Numbers):
         found = self.kept.get("import")
         return found if isinstance(found, list) else []
 
+    @property
+    def refilled(self) -> set[int]:
+        """The places whose image is that of a removed disk's successor. This file is written before any step."""
+        found = self.kept.get("refilled")
+        return {number for number in found if isinstance(number, int)} if isinstance(found, list) else set()
+
     def entry(self) -> dict[str, Any]:
         disks = {one.number: {"minor": one.minor, "path": one.path} for one in self.volumes}
         extras = {key: disks.pop(number) for key, number in EXTRA_KEYS.items() if number in disks}

@@ -8,7 +8,7 @@ from itertools import chain, product
 
 from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
-from kisscluster.base.definition_text import GIB
+from kisscluster.base.definition_text import GIB, is_absent
 from kisscluster.configure.decide import new_space, numbers, refusals, seed_refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import NO_IMAGE, Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
@@ -104,10 +104,24 @@ class Attempt:
             kept["import"] = deepcopy(images)  # YAML would write a shared list as an alias
         elif 0 in guest.blank and not guest.exists:
             kept.pop("import", None)
+        self._remember_further_images(guest)
+
+    def _remember_further_images(self, guest: Guest) -> None:
+        """A removed disk's image is forgotten once it has left the definition, so that it can be named anew."""
+        record, images = guest.record, dict(enumerate(guest.definition.listed("import")))
         for copy in guest.added:
-            entries = guest.record.images + [NO_IMAGE] * (copy.volume + 1 - len(guest.record.images))
+            entries = record.images + [NO_IMAGE] * (copy.volume + 1 - len(record.images))
             entries[copy.volume] = deepcopy(images[copy.volume])
-            kept["import"] = entries
+            record.kept["import"] = entries
+        for number, entry in enumerate(record.images):
+            if number in guest.absent_disks and not is_absent(entry) and entry != images.get(number):
+                record.kept["import"] = [*record.images[:number], NO_IMAGE, *record.images[number + 1 :]]
+        removed = {volume.number for volume in guest.volumes if guest.was_removed(volume)}
+        refilled = record.refilled.difference(guest.absent_disks) | (removed & {copy.volume for copy in guest.added})
+        if refilled:
+            record.kept["refilled"] = sorted(refilled)
+        else:
+            record.kept.pop("refilled", None)
 
     def _refusals(self) -> list[Error]:
         orphans = [name for name in self.undefined if name in self.folder.numbers]

@@ -206,16 +206,25 @@ def _add_images(node: Node, definition: Definition, copies: list[Copy]) -> None:
             node.images[volume] = seed_disk.examine(node.name, copy.file, f"{kernel.by_res()}/{volume}", has_keys)
         else:
             there = os.path.exists(copy.file) and not os.path.isdir(copy.file)
-            node.images[volume] = examine(definition.name, copy) if there else lost
+            node.images[volume] = examine(definition.name, copy, _written(node, definition, copy)) if there else lost
 
 
-def examine(name: str, copy: Copy) -> Image:
+def _written(node: Node, definition: Definition, copy: Copy) -> int:
+    """The bytes of an added disk that an interrupted copy may have written, perhaps from a larger image."""
+    if copy.volume not in hold.filling(Flag.parse(node.holds.get(definition.name))):
+        return 0
+    found = node.resources.get(definition.name)
+    return max(definition.sizes[copy.volume], found.sizes.get(str(copy.volume), 0) if found else 0)
+
+
+def examine(name: str, copy: Copy, written: int = 0) -> Image:
     # A further disk may never have been formatted. Backups and Proxmox's volumes come as .raw files.
     may_be_blank = copy.key != "import" or (copy.volume > 0 and copy.file.endswith(".raw"))
     source = images.examine(images.Request(copy.file, copy.format, copy.named, may_be_blank))
     if why := images.refusal(source) or _machine_state_error(copy, source.size, source.top.head):
         return Image(why)
-    pieces = images.pieces(source, f"{kernel.by_res()}/{name}/{copy.volume}")
+    device = f"{kernel.by_res()}/{name}/{copy.volume}"
+    pieces = images.zeroing_pieces(source, device, written) + images.pieces(source, device)
     public = any(is_public(file.path) for file in source.files)
     return Image("", source.size, [(piece.argv, piece.size) for piece in pieces], _looks_like(copy), public)
 

@@ -1,6 +1,6 @@
 """What other tools and the Ansible collection may import: the checks of an image, and the commands that copy it."""
 
-from kisscluster.images.copying import FEW_WAITS, pieces
+from kisscluster.images.copying import FEW_WAITS, pieces, zeroing_pieces
 from kisscluster.images.facts import examine, layers
 from kisscluster.images.formats import read_layout
 from kisscluster.images.layout import QCOW2, RAW, SECTOR, Content, Flaw
@@ -27,4 +27,5 @@ __all__ = [
     "raw_device",
     "read_layout",
     "refusal",
+    "zeroing_pieces",
 ]

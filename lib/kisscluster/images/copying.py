@@ -58,13 +58,23 @@ def arguments(chain: tuple[Layer, ...]) -> list[str]:
 
 def pieces(source: Source, device: str, least: int = GIB) -> list[Piece]:
     """`least`: the bytes of a piece, unless the image is very large."""
-    step = max(least, -(-source.size // (MAX_PIECES * MIB)) * MIB)
-    if source.size <= step:
+    if source.size <= least:
         return [Piece(_guarded(source, [*arguments(source.chain), device]), source.size)]
-    out, ends = [], (options(source.chain), {"driver": RAW, "file": {"filename": device}})
-    for offset in range(0, source.size, step):
-        size = min(step, source.size - offset)
-        names = [f"json:{json.dumps({'driver': RAW, 'offset': offset, 'size': size, 'file': end})}" for end in ends]
+    return _ranges(source, options(source.chain), device, 0, source.size, least)
+
+
+def zeroing_pieces(source: Source, device: str, end: int) -> list[Piece]:
+    """Zero the device behind the image. They begin at a whole MiB, so they must come before the image's pieces."""
+    zeroes = {"driver": "null-co", "read-zeroes": True, "size": end}
+    return _ranges(source, zeroes, device, source.size // MIB * MIB, end, GIB)
+
+
+def _ranges(source: Source, origin: dict[str, Any], device: str, start: int, end: int, least: int) -> list[Piece]:
+    step = max(least, -(-(end - start) // (MAX_PIECES * MIB)) * MIB)
+    out, sides = [], (origin, {"driver": RAW, "file": {"filename": device}})
+    for offset in range(start, end, step):
+        size = min(step, end - offset)
+        names = [f"json:{json.dumps({'driver': RAW, 'offset': offset, 'size': size, 'file': side})}" for side in sides]
         out.append(Piece(_guarded(source, names), size))
     return out
 

@@ -166,3 +166,21 @@ def test_image_that_is_named_anew_fills_a_removed_place_also_if_the_run_ends_bef
     remove(pair, image)
     add(pair)
     assert pair.apply() == ["mail: new empty disk 1"]
+
+
+@pytest.mark.hours
+def test_smaller_image_after_an_interruption_leaves_nothing_of_the_first(pair: Pair) -> None:
+    def die_after_the_copy(*_: object) -> None:
+        if all(node.file(ADDED).exists() for node in pair.nodes) and pair.holds(ADDED, large):
+            raise Died
+
+    large = pair.image("large", 2 * MIB)
+    pair.define("mail", disks=["1M", "2M"], **{"import": ["none", large]})
+    pair.before_change = die_after_the_copy
+    assert pair.run().errors and is_held(pair) and pair.holds(ADDED, large)
+    pair.before_change = lambda *_: None
+    small = pair.image("small", MIB // 2)
+    pair.define("mail", disks=["1M", "2M"], **{"import": ["none", small]})
+    pair.apply()
+    assert pair.holds(ADDED, small) and not is_held(pair)
+    assert not any(any(node.device("mail", 1).read_bytes()[MIB // 2 :]) for node in pair.nodes)

@@ -5,7 +5,7 @@ with NOT_BEGUN, and kc-quorum clears it if the command dies.
 """
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 
 from kisscluster.backup import chosen_disks
@@ -63,10 +63,10 @@ class Devices(Mapping[int, str]):
 class Hold:
     """The flag that keeps the guest down. `intact`: no earlier command has left its disks half written."""
 
-    def __init__(self, call: Call, local: LocalNode, vm: Vm, command: str) -> None:
+    def __init__(self, call: Call, local: LocalNode, vm: Vm, command: str, writes: Collection[int]) -> None:
         self.call, self.local, self.vm = call, local, vm
         self.node, self.facts = facts_of(local, vm)
-        self.mark, self.text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command)}"
+        self.mark, self.text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command, writes)}"
         self.intact = self.facts.is_intact
         self.mine = set_flag(call, local, self.mark, True, self.text + NOT_BEGUN if self.intact else self.text)
 
@@ -102,15 +102,18 @@ class Hold:
 
 
 @contextmanager
-def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = False) -> Iterator[Devices]:
+def rewriting(
+    call: Call, local: LocalNode, vm: Vm, command: str, now: bool = False, writes: Collection[int] = ()
+) -> Iterator[Devices]:
     """Stop the guest, make its disk primary here, and yield its devices.
 
     After a failure or power loss with a write, the guest stays down until `command` has succeeded. Then the cluster
     starts it, unless the administrator had stopped it. `now`: power the guest off instead of shutting it down.
+    `writes`: the volumes of a whole restore.
     """
     check_allowed(local, vm)
     with call.locked(Lock.REWRITE.of(vm.name), 0):
-        hold, paths = Hold(call, local, vm, command), dict[int, str]()
+        hold, paths = Hold(call, local, vm, command, writes), dict[int, str]()
         devices = Devices(paths, hold.announce_writes)
         try:
             hold.take_disk(now)
@@ -170,10 +173,11 @@ def warn_without_generation(call: Call, vm: Vm) -> None:
         call.warn(f"{vm.name} has no VM generation ID (hardware {vm.hardware}): {risk}; see kc-rollback(8)")
 
 
-def storable(command: str) -> str:
+def storable(command: str, writes: Collection[int]) -> str:
     """Of a command that does not fit, the chosen disks remain: without them, only a whole restore could follow."""
     short = " ".join([UNKNOWN, *chosen_disks.options(chosen_disks.of_command(command))])
-    return next(text for text in (command, short, UNKNOWN) if as_value(text) == text)
+    listed = chosen_disks.comment(writes)
+    return next(text for text in (command + listed, short + listed, command, UNKNOWN) if as_value(text) == text)
 
 
 def peers_flag(local: LocalNode, vm: str) -> Flag:

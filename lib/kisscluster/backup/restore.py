@@ -132,7 +132,7 @@ class Restore:
     def create(self, found: Found) -> None:
         """Create the guest with empty disks. The flag `unfinished` keeps it down until they are written."""
         call, local, mark = self.call, self.local, Flags.UNFINISHED / self.name
-        mine = set_flag(call, local, mark, True, f"{local.config.me.name} {storable(self.again)}")
+        mine = set_flag(call, local, mark, True, f"{local.config.me.name} {storable(self.again, self.planned)}")
         try:
             await_flag(call, local, self.name, mine)
             was_stopped = self.member is not None and not self.member.runs
@@ -171,18 +171,23 @@ class Restore:
             had = self.saved.in_effect(boot_hardware.KEYS)
             boot_hardware.check_hardware(self.local.config, vm, had, "backup", self.again)
 
+    def half_written(self, chosen: Collection[int], written: Collection[int], volumes: Collection[int]) -> str:
+        """Why an interrupted command needs more of the guest's `volumes` than the `written` ones, if it does."""
+        begun = chosen_disks.begun(read_flag(self.local, Flags.UNFINISHED / self.name), str(self.backup), volumes)
+        return chosen_disks.refusal(state_files.vm_facts(self.local, self.name, ""), chosen, begun.difference(written))
+
     def check_fit(self, vm: Vm, images: dict[int, int]) -> None:
         """Raise Failure unless these images fit, and leave no disk half written."""
-        facts, there, removed = facts_of(self.local, vm)[1], kernel.sizes(vm.name), removed_since(vm.name, images)
+        there, removed = kernel.sizes(vm.name), removed_since(vm.name, images)
         wanted = {number: size for number, size in images.items() if number not in removed}
         if problems := misfits(wanted, there):
             fitting = {number for number, size in wanted.items() if size <= there.get(number, -1)}
             if 0 not in fitting:  # today's system needs today's boot entries and TPM keys
                 fitting -= EXTRA_VOLUMES.keys()
-            if fitting and not chosen_disks.refusal(facts, fitting, fitting):
+            if fitting and not self.half_written(fitting, fitting, there):
                 problems.append(f"to restore only what fits: {self.command(fitting)}")
             raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
-        if why := chosen_disks.refusal(facts, self.disks, wanted):
+        if why := self.half_written(self.disks, wanted, there):
             raise Failure(Exit.UNSAFE, f"{vm.name}: {why}")
 
     def write(self, vm: Vm, found: Found) -> None:
@@ -192,7 +197,7 @@ class Restore:
         unwritten = {*EXTRA_VOLUMES, *removed_since(vm.name, found.sizes)}
         total = sum(size for volume, size in found.sizes.items() if volume not in unwritten)
         facts = facts_of(self.local, vm)[1]
-        with rewriting(self.call, self.local, vm, self.again) as devices:
+        with rewriting(self.call, self.local, vm, self.again, writes=() if self.disks else found.sizes) as devices:
             try:
                 if not self.call.dry:
                     self.backup.write(found, devices, partial(self.draw, "writing", total))
@@ -249,7 +254,11 @@ def check_new_guest(job: Restore) -> None:
             raise Failure(Exit.USAGE, f"--as {job.name}: {vm.name} {why}: expected a new name")
     if not state_files.node_facts(local).missing:
         check_peer(job)
-    if job.interrupted or not (left := job.definition.left_disks()):
+    if not (left := job.definition.left_disks()):
+        return
+    if why := job.half_written((), job.planned, {*job.planned, *job.saved.skipped}):
+        raise Failure(Exit.UNSAFE, f"{left}: {why}\nfor that start, kc-configure must first bring {job.name} back")
+    if job.interrupted:
         return
     if job.call.options.all:
         raise Failure(

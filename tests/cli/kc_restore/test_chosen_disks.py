@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.backup.store import checksums
 from tests.cli.kc_restore.sample_backup import SIZES, is_restored
-from tests.cli.node import FakeNode
+from tests.cli.node import FakeNode, put
 from tests.cli.qemu_guest import MIB
 from tests.cli.stores import SSH, Site, SmallGuest
 
@@ -93,6 +93,46 @@ def test_failed_write_keeps_the_guest_down_until_the_same_disk_is_restored(
     program.unlink()
     assert node.call("kc-restore", str(backup), "--disk", "1").returncode == 0 and overwritten(disks) == [1]
     assert (node.run / FLAG).read_text().startswith("no ")
+
+
+@pytest.mark.parametrize(("command", "is_refused"), [
+    ("kc-restore /b # writes 0 1 2 100", True),
+    pytest.param("kc-restore /b # writes 0 1 100", False, marks=pytest.mark.hours),
+    pytest.param("kc-rollback --yes web1", True, marks=pytest.mark.hours),
+    pytest.param("kc-restore {backup}.old", True, marks=pytest.mark.hours),  # as 0.10 writes it
+    pytest.param("kc-restore {backup} --yes", False, marks=pytest.mark.hours),
+])
+def test_backup_that_lacks_a_half_written_disk_is_refused(
+        node: FakeNode, backup: Path, command: str, is_refused: bool) -> None:
+    disks = node.volumes("web1", SIZES | {2: MIB}, 21)
+    node.facts({FLAG: f"yes 3 node1 {command.format(backup=backup)}"})
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert (done.returncode, overwritten(disks)) == ((107, []) if is_refused else (0, [0, 1, 100])), done.stderr
+    assert ("leave disk 2 partly" in done.stderr and "kc-vm-start --unfinished web1" in done.stderr) == is_refused
+
+
+@pytest.mark.hours
+def test_backup_that_lacks_a_half_written_disk_of_a_retired_guest_is_refused(
+        node: FakeNode, backup: Path, peer: Path) -> None:
+    edit(backup / "web1.yml", "disks:", "backup_skip: [1]\ndisks:")
+    put(node.etc / "definitions/vm/mail.yml", "state: absent\n")
+    node.facts({"local/unfinished/mail": "yes 3 node1 kc-restore /b --as mail # writes 0 1 100"})
+    done = node.call("kc-restore", "--yes", str(backup), "--as", "mail")
+    assert done.returncode == 107 and "leave disk 1 partly overwritten" in done.stderr, done.stderr
+
+
+@pytest.mark.hours
+def test_whole_restore_can_be_repeated_although_its_backup_lacks_a_disk(node: FakeNode, backup: Path) -> None:
+    """The flag has no room for this backup's name."""
+    disks = node.volumes("web1", SIZES | {2: MIB}, 21)
+    backup = backup.parent.rename(node.base / "übrig") / backup.name
+    program = node.base / "bin/qemu-img"
+    program.write_text('#!/bin/sh\ncase $* in *-tnone*) exit 1 ;; esac\nexec /usr/bin/qemu-img "$@"\n')
+    program.chmod(0o755)
+    assert node.call("kc-restore", "--yes", str(backup)).returncode == 69
+    assert node.call("kc-vm-start", "web1").stderr.endswith("run this again: kc-restore\n")
+    program.unlink()
+    assert node.call("kc-restore", str(backup)).returncode == 0 and overwritten(disks) == [0, 1, 100]
 
 
 def test_whole_restore_that_fails_for_one_disks_size_prints_the_command_for_the_others(

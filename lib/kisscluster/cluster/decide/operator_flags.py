@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 VALUES = {"": True, "yes": True, "on": True, "no": False, "off": False}
 NOT_BEGUN = " # not begun"  # after such a command until its first write; a shell comment, so the command stays valid
+WRITES = " # writes "  # after a whole restore and before NOT_BEGUN: the numbers of the volumes that its backup has
 
 
 class Flag(NamedTuple):

@@ -25,7 +25,7 @@ from kisscluster.cluster.decide.facts import (
     is_stranded,
     version_key,
 )
-from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
+from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, WRITES, Flag
 from kisscluster.cluster.observe import kernel
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 45, 300  # seconds; kc-notify runs less often, and waits for its hooks
@@ -265,7 +265,8 @@ def vm_facts(
         peer = peer._replace(unready=Finding.parse(run.read(Run.UNREADY.peer / name)).remedy != LATE)
     begun = read_flag(local, Flags.UNFINISHED / name)
     by, _, command = begun.text.partition(" ")
-    unfinished = CONFIGURE if command.startswith(CONFIGURE) else command.removesuffix(NOT_BEGUN) or UNKNOWN
+    typed = command.removesuffix(NOT_BEGUN).partition(WRITES)[0]
+    unfinished = CONFIGURE if command.startswith(CONFIGURE) else typed or UNKNOWN
     facts = VmFacts(
         name,
         home == local.config.me.name,

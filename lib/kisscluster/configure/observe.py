@@ -210,10 +210,11 @@ def _add_images(node: Node, definition: Definition, copies: list[Copy]) -> None:
 
 
 def _written(node: Node, definition: Definition, copy: Copy) -> int:
-    """The bytes of an added disk that an interrupted copy may have written, perhaps from a larger image."""
-    if copy.volume not in hold.filling(Flag.parse(node.holds.get(definition.name))):
-        return 0
+    """The bytes of a disk that an interrupted copy may have written, perhaps from a larger image."""
     found = node.resources.get(definition.name)
+    has_begun = found and found.has(copy.volume) and Var.IMPORT.of(definition.name) in node.marks
+    if not has_begun and copy.volume not in hold.filling(Flag.parse(node.holds.get(definition.name))):
+        return 0
     return max(definition.sizes[copy.volume], found.sizes.get(str(copy.volume), 0) if found else 0)
 
 

@@ -169,18 +169,21 @@ def test_image_that_is_named_anew_fills_a_removed_place_also_if_the_run_ends_bef
 
 
 @pytest.mark.hours
-def test_smaller_image_after_an_interruption_leaves_nothing_of_the_first(pair: Pair) -> None:
+@pytest.mark.parametrize("name", ["mail", "new"])
+def test_smaller_image_after_an_interruption_leaves_nothing_of_the_first(pair: Pair, name: str) -> None:
+    disk = f"/dev/vg0/{name}.1"
+
     def die_after_the_copy(*_: object) -> None:
-        if all(node.file(ADDED).exists() for node in pair.nodes) and pair.holds(ADDED, large):
+        if all(node.file(disk).exists() for node in pair.nodes) and pair.holds(disk, large):
             raise Died
 
     large = pair.image("large", 2 * MIB)
-    pair.define("mail", disks=["1M", "2M"], **{"import": ["none", large]})
+    pair.define(name, disks=["1M", "2M"], **{"import": ["none", large]})
     pair.before_change = die_after_the_copy
-    assert pair.run().errors and is_held(pair) and pair.holds(ADDED, large)
+    assert pair.run().errors and is_held(pair) == (name == "mail") and pair.holds(disk, large)
     pair.before_change = lambda *_: None
     small = pair.image("small", MIB // 2)
-    pair.define("mail", disks=["1M", "2M"], **{"import": ["none", small]})
+    pair.define(name, disks=["1M", "2M"], **{"import": ["none", small]})
     pair.apply()
-    assert pair.holds(ADDED, small) and not is_held(pair)
-    assert not any(any(node.device("mail", 1).read_bytes()[MIB // 2 :]) for node in pair.nodes)
+    assert pair.holds(disk, small) and not is_held(pair)
+    assert not any(any(node.device(name, 1).read_bytes()[MIB // 2 :]) for node in pair.nodes)

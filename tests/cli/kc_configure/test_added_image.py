@@ -74,6 +74,12 @@ def test_disk_is_not_added_if_it_could_not_be_filled(pair: Pair, obstacle, why: 
     assert why in pair.refusal()
 
 
+@pytest.mark.parametrize("rest", [[], pytest.param(["none"], marks=pytest.mark.hours)])
+def test_disk_is_not_added_empty_while_its_image_has_another_place(pair: Pair, rest: list[str]) -> None:
+    pair.define("mail", disks=["1M", "2M"], **{"import": [pair.image("data"), *rest]})
+    assert "To fill the new disk 1, write [none, IMAGE]" in pair.refusal()
+
+
 def test_half_filled_disk_needs_its_image_or_its_removal(pair: Pair) -> None:
     interrupt(pair)
     pair.define("mail", disks=["1M", "2M"])

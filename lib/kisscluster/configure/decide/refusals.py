@@ -136,7 +136,8 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:
         errors += [guest.definition.wrong("was", why, guest.old_name) for why in _of_rename(guest, guest.old_name)]
-    errors += [*_of_copies(guest), *_of_added(guest), *cards.errors(guest), *_inserted_disk(guest)]
+    errors += [*_of_copies(guest), *_of_added(guest), *_misplaced_image(guest)]
+    errors += [*cards.errors(guest), *_inserted_disk(guest)]
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
@@ -216,6 +217,17 @@ def _of_added(guest: Guest) -> Iterator[Error]:
         yield definition.wrong("import", "expected the rename and the new disk each in a run of its own")
     elif len(guest.nodes) > 1 and not all(state and state.even for state in map(guest.state, guest.nodes)):
         yield definition.wrong("import", "a disk can be filled only while both copies are in sync: see kc-status")
+
+
+def _misplaced_image(guest: Guest) -> Iterator[Error]:
+    """The disk would be added empty, and could then no longer be filled."""
+    resources, filled = list(filter(None, map(guest.resource, guest.nodes))), {copy.volume for copy in guest.added}
+    empty = [number for number in guest.blank
+             if number not in {*filled, *EXTRA_VOLUMES} and not any(found.has(number) for found in resources)]
+    if resources and empty and ignored_image(guest) and not any(map(cloud_init.is_entry, _other_images(guest))):
+        why = f"an image is in the place of an existing disk. To fill the new disk {empty[0]}, write "
+        why += f"[{f'{NO_IMAGE}, ' * empty[0]}IMAGE]. To leave it empty, remove the key"
+        yield guest.definition.wrong("import", why)
 
 
 def _other_images(guest: Guest) -> list[object]:

@@ -58,8 +58,8 @@ def for_unit(call: Call, option: str) -> bool:
 
 def checked_vm_name(name: str) -> str:
     """Validate a guest's name, which becomes part of paths and unit names."""
-    if expected := expected_name(name):
-        raise Failure(Exit.USAGE, f"{name!r}: expected a guest's name: {expected}")
+    if expected := expected_name(name, "a guest's name"):
+        raise Failure(Exit.USAGE, f"{name!r}: expected {expected}")
     return name
 
 

@@ -78,8 +78,8 @@ def offering(older: Sequence[str], options: Sequence[str] = ()) -> Iterator[None
 
 def definition_of(backup: Source) -> Saved:
     vm, text = backup.head()
-    if expected := expected_name(vm):
-        raise Failure(Exit.CONFIG, f"{backup}: {vm[:100]}.yml: expected a guest's name: {expected}")
+    if expected := expected_name(vm, "a guest's name"):
+        raise Failure(Exit.CONFIG, f"{backup}: {vm[:100]}.yml: expected {expected}")
     return saved_definition.read(f"{backup}/{vm}.yml", vm, text)
 
 

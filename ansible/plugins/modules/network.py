@@ -9,6 +9,7 @@ short_description: Set up the networks of a node (internal)
 description:
   - Internal to the roles of this collection. Do not use it in your own playbooks.
   - Keeps what works now, or changes nothing. If the new network does not work, the node puts the old one back.
+  - Adds the bridge of a new VLAN to a running node, unless it hears a guest tag that VLAN.
 options:
   request:
     description: The inventory's settings. Without them, only stanzas that compete with our files are disabled.

@@ -12,13 +12,15 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from . import name_servers, observe, transaction
+from . import name_servers, observe, tagged_frames, transaction
+from .additions import Addition, tagging_guests
 from .facts import RESOLVED, Interface, Refusal, Request
 from .plan import Plan, changed, mend, plan
 from .switch_over import Commands, differences
 
 LOCK = "/run/lock/kisscluster-network"
 LOG = "kisscluster-network"
+KILLED = "The change was killed. Run the playbook again: it continues, or asks for a reboot."
 COMMAND_SECONDS = 120  # dhclient gives up after 60
 Report = dict[str, Any]
 
@@ -28,11 +30,13 @@ def configure(request: Request | None, seconds: float, dry_run: bool) -> Report:
     try:
         with open(LOCK, "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if os.path.lexists(transaction.WANTED):
-                raise Refusal("A change of the network was interrupted. Reboot this node: it then puts its files back.")
+            undo_interrupted(dry_run)
             machine = observe.machine()
             made = plan(request, machine) if request else mend(machine)
-            has_work = bool(made.files or made.enable or made.disable or made.switch_over)
+            heard = tagged_frames.listen([addition.port.tag for addition in made.additions if addition.trunks])
+            if reasons := tagging_guests(made.additions, heard):
+                raise Refusal(*reasons)
+            has_work = bool(made.files or made.enable or made.disable or made.switch_over or made.additions)
             errors = detached(lambda: apply(made, seconds)) if has_work and not dry_run else []
     except Refusal as refusal:
         return {"errors": ["The network was not changed.", *refusal.args], "notices": []}
@@ -44,13 +48,21 @@ def configure(request: Request | None, seconds: float, dry_run: bool) -> Report:
             "lacks_ifupdown": not os.path.exists("/sbin/ifup")}
 
 
+def undo_interrupted(dry_run: bool) -> None:
+    script = transaction.interrupted()
+    if script and script.name != transaction.UNDO_FILES:
+        raise Refusal("A change of the network was interrupted. Reboot this node: it then puts its files back.")
+    if script and not dry_run:
+        transaction.undo(script)
+
+
 def detached(work: Callable[[], list[str]]) -> list[str]:
     """Run it in a process that outlives Ansible's connection, and return its errors."""
     with tempfile.TemporaryFile("w+", dir="/run") as answer:
         if child := os.fork():
             status = os.waitpid(child, 0)[1]
             answer.seek(0)
-            return answer.read().splitlines() or (["The change was killed. Reboot this node."] if status else [])
+            return answer.read().splitlines() or ([KILLED] if status else [])
         status = 1
         try:
             os.setsid()
@@ -75,6 +87,7 @@ def apply(made: Plan, seconds: float) -> list[str]:
     try:
         run(switch.stop_old if switch else [])
         transaction.change(made)
+        add_links(made.additions)
         run(switch.start_new + reload if switch else reload)
         problems = wait_for(switch.expected, switch.ping, seconds) if switch else []
         if not problems:
@@ -82,10 +95,10 @@ def apply(made: Plan, seconds: float) -> list[str]:
             return []
     except Exception as error:  # whatever it is, the node needs its old network
         problems = [reason(error)]
-    run(switch.stop_new if switch else [])
+    run(switch.stop_new if switch else [command for addition in made.additions for command in addition.remove])
     transaction.undo(script)
     if not switch:
-        return [f"The network files cannot be written, so the old ones are back: {problems[0]}"]
+        return [f"The network cannot be changed, so it has its old files and links: {problems[0]}"]
     run(switch.start_old + reload)
     if switch.was_managed:  # a manager would leave a card alone that has an address already
         wait_for([], switch.ping, seconds)
@@ -95,6 +108,13 @@ def apply(made: Plan, seconds: float) -> list[str]:
     return [f"The new network did not work: {'; '.join(problems)}.",
             f"The old files are back, but {'; '.join(missing)}. Reboot this node." if missing
             else "The old network is back.", f"The steps are in: journalctl -t {LOG}"]
+
+
+def add_links(additions: Sequence[Addition]) -> None:
+    for addition in additions:
+        for command in addition.add:
+            syslog.syslog(" ".join(command))
+            observe.output(*command, check=True)
 
 
 def run(commands: Commands) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from . import ifupdown, name_servers, network_manager, networkd
+from .additions import Addition, addable, additions, own_vlans
 from .carry import Kept, carry
 from .facts import NETWORKD, SERVICES, Address, Files, Link, Machine, Refusal, Request
 from .layout import DEFAULT_ROUTE, Layout, layout
@@ -24,6 +25,7 @@ class Plan(NamedTuple):
     enable: Sequence[str] = ()
     disable: Sequence[str] = ()
     switch_over: SwitchOver | None = None  # without it, the files count from the next boot
+    additions: Sequence[Addition] = ()  # but these count at once
 
 
 def plan(request: Request, machine: Machine) -> Plan:
@@ -54,7 +56,16 @@ def plan(request: Request, machine: Machine) -> Plan:
     servers = name_servers.files(request, machine, adopted)
 
     if machine.has_guests or (is_in_place and wanted.holder not in adopted):
-        return Plan(files | changed(machine, servers), [*notices, REBOOT] if files else notices, enable, disable)
+        ports = addable(machine, wanted.links)
+        added = additions(machine, ports)
+        if reasons := list(own_vlans(machine, added)):
+            raise Refusal(*reasons)
+        notices += [f"{port.master} is added on VLAN {port.tag}, and needs no reboot." for port, *_ in added]
+        new = {name for port in ports for name in (port.name, port.master)} - written.keys()
+        others = wanted._replace(links={name: link for name, link in wanted.links.items() if name not in new})
+        if files and changed(machine, link_files(request, machine, others, adopted, kept)):
+            notices.append(REBOOT)
+        return Plan(files | changed(machine, servers), notices, enable, disable, additions=added)
     # An unchanged resolv.conf is written too, because a DHCP client empties it when it ends
     return Plan(files | servers, notices, enable, disable, switch_over(request, machine, wanted, kept, disable))
 

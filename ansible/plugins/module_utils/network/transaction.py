@@ -17,6 +17,7 @@ from .plan import Plan
 BACKUPS = "/var/backups"
 UNIT = Path("/etc/systemd/system/kisscluster-network-undo.service")
 WANTED = UNIT.parent / "sysinit.target.wants" / UNIT.name
+UNDO_FILES = "undo-files"  # the script's name without a switch-over; it then needs no boot
 UNIT_TEXT = """\
 [Unit]
 Description=Put back the network files after an interrupted change
@@ -47,7 +48,7 @@ def begin(plan: Plan) -> Path:
     for service in plan.disable:
         commands += [["systemctl", "--no-reload", "enable", service], ["systemctl", "--no-block", "start", service]]
     commands += [["sync", "--file-system", "/etc"], ["rm", "-f", str(WANTED), str(UNIT)]]
-    script = folder / "undo"
+    script = folder / ("undo" if plan.switch_over else UNDO_FILES)
     write(script, "".join(f"{shlex.join(command)}\n" for command in commands))
     output("sync", "--file-system", str(folder), check=True)
     write(UNIT, UNIT_TEXT.format(script=script))
@@ -73,6 +74,11 @@ def commit() -> None:
     WANTED.unlink()
     UNIT.unlink()
     flush()
+
+
+def interrupted() -> Path | None:
+    """The script of a change that was neither committed nor undone."""
+    return Path(UNIT.read_text().split()[-1]) if os.path.lexists(WANTED) else None
 
 
 def undo(script: Path) -> None:

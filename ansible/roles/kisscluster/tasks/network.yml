@@ -21,7 +21,7 @@
         - not ansible_check_mode
 
     # The connection stalls meanwhile. It survives, because the node keeps its addresses.
-    - name: Write the network files, and switch over if no guest uses the networks yet
+    - name: Write the network files, add new bridges, and switch over if no guest uses the networks yet
       kisscluster.pair.network:
         request: "{{ kisscluster_network_request }}"
       register: kisscluster_files

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -16,6 +17,8 @@ from tests.lab.control_machine import DEBIAN_12
 from tests.lab.net import mac
 from tests.lab.network_play import NetworkPlay
 from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, office_lan, what_works
+from tests.lab.pings import pinging
+from tests.lab.setup import boot_sector
 from tests.lab.starting_networks import STARTS, Start
 
 pytestmark = pytest.mark.hours
@@ -132,3 +135,54 @@ def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_sw
         run.result()
     play.install(mode)
     assert_works_now_and_after_a_boot(pair, before)
+
+
+# Not every kernel has VLANs, so a veth stands in for prod.20. virtual/test_stock_vlan.py has the real one.
+IP = r"""#!/bin/sh
+case "$*" in
+*"type vlan id 20") . /run/fault; exec /usr/bin/ip link add name $4 master $8 type veth peer name trunk ;;
+"-json -details address") /usr/bin/ip "$@" | sed -E 's/"link":"trunk"/"link":"prod"/
+    s/("ifname":"prod.20"[^{]*\{"info_kind":)"veth"/\1"vlan","info_data":{"id":20}/' ;;
+*) exec /usr/bin/ip "$@" ;;
+esac
+"""
+GUEST_MAC = "02:00:00:00:00:31"
+GUEST = f"""set -e
+base64 -d /run/guest.base64 > /run/guest; truncate -s 1M /run/guest
+ip tuntap add web1.0 mode tap; ip link set web1.0 up master br0
+systemd-run qemu-system-x86_64 -nodefaults -display none -m 16 -drive file=/run/guest,format=raw \\
+    -netdev tap,id=lan,ifname=web1.0,script=no -device rtl8139,netdev=lan,mac={GUEST_MAC},romfile=
+"""
+
+
+@pytest.mark.parametrize("mode", sample(MODES, MODES[0]))
+def test_bridge_is_added_beside_a_guest_after_a_refusal_a_failure_and_a_kill(
+        pair: ContainerPair, play: NetworkPlay, mode: str) -> None:
+    def add(*options: str, fault: str = "", expect: int = 0) -> str:
+        pair.write("node1", "/run/fault", fault)
+        return play.install(mode, *options, expect=expect, bridges=[{"name": "br20", "vlan": 20}])
+
+    def state() -> str:
+        return pair.run("node1", f"ls /sys/class/net; {FILES}").stdout
+
+    begin_with(pair, STARTS["installer static"])
+    play.install(mode)
+    pair.write("node1", "/usr/local/sbin/ip", IP, 0o755)
+    pair.write("node1", "/run/guest.base64", base64.b64encode(boot_sector("answering_guest.s")).decode())
+    pair.run("node1", GUEST)
+    before = state()
+    with pinging(pair.net, GUEST_MAC, "192.0.2.31", 20) as pings:
+        pings.wait_for_answer(SOON)
+        assert "web1.0 tags VLAN 20 itself" in add(expect=2)
+    # Neither a guest in another VLAN is an obstacle, nor this VLAN's broadcasts from the switch
+    with (pinging(pair.net, GUEST_MAC, "192.0.2.31", 30) as pings,
+          pinging(pair.net, "ff:ff:ff:ff:ff:ff", "192.0.2.32", 20)):
+        assert "br20 is added on VLAN 20" in add("--check") and state() == before
+        assert "type vlan id 20: no VLANs" in add(fault="echo no VLANs >&2; exit 2", expect=2) and state() == before
+        assert "The change was killed" in add(fault="kill -KILL $PPID; exit", expect=2)
+        assert "Reboot" not in add()
+        pings.assert_none_is_lost(SOON)
+    shown = pair.run("node1", "ip address show up master br20; ip address show up br20").stdout
+    assert " prod.20@" in shown and " br20: " in shown and "inet" not in shown
+    boot(pair)
+    pair.wait(lambda: "br20" in state().split(), SOON, "the boot creates br20")

@@ -51,9 +51,9 @@ class PairWithMembers(StockPair):
             self._qemu(node).qmp("device_add", driver="virtio-blk-pci", drive=name, serial=name, addr=MEMBERS[name])
         self.plugged[node] = set(MEMBERS)
 
-    def add_guests(self) -> None:
+    def add_guests(self, guest: bytes = b"") -> None:
         """By hand, in the playbook's volume group. From now on the agent reports their dots."""
-        sector = base64.b64encode(setup.guest(virtual.TICKS, self.written)).decode()
+        sector = base64.b64encode(guest or setup.guest(virtual.TICKS, self.written)).decode()
         names = [setup.backing_disk(vm, number) for vm in VMS for number in range(self.volumes)]
         self.both(f"for name in {' '.join(names)}; do lvcreate --yes --size={virtual.GUEST_MIB}m --name=$name vg0 && "
                   f"(echo {sector} | base64 -d; head -c 4k /dev/zero) | dd of=/dev/vg0/$name conv=fsync || exit; done",

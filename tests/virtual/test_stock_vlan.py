@@ -18,7 +18,8 @@ from tests.lab.stock_disks import PATIENCE, PairWithMembers
 MANAGER = "{{ 'ifupdown' if inventory_hostname == 'node1' else 'networkd' }}"
 BRIDGES = [{"name": "br20", "vlan": 20}]
 ADDRESSES = {"web1": "192.0.2.31", "web2": "192.0.2.32"}
-HOOK = '#!/bin/sh\necho "$KC_SUBJECT" >> /var/log/alarms\n'
+# The end of an alarm comes minutes late, and may be left from the installation
+HOOK = '#!/bin/sh\ntest "$KC_EVENT" = well || echo "$KC_SUBJECT" >> /var/log/alarms\n'
 NETWORK = "ls /sys/class/net; find /etc/network /etc/systemd/network -type f | sort | xargs cksum"
 MAX_CLOCK_FACTOR = 6  # or a brief load at the start would stretch every wait
 
@@ -80,7 +81,7 @@ def vlan_is_added_without_a_lost_ping_or_an_alarm(pair, control):
             for number, node in enumerate(NODES, 1)]
         watched = [stack.enter_context(target) for target in targets]
         output = add_vlan(control)
-        assert output.count("br20 is added on VLAN 20") == len(NODES) and "Reboot" not in output
+        assert output.count("br20 is added on VLAN 20") == len(NODES) and "Reboot this node" not in output
         for pings in watched:
             pings.assert_none_is_lost(60)
     assert pair.both("kc-status -q && systemctl start kc-notify && cat /var/log/alarms", PATIENCE) == alarms

@@ -40,7 +40,7 @@ def layout(request: Request, machine: Machine, written: Mapping[str, Link]) -> L
     if (lan.name, lan_tag) == (cable.name, storage_tag):
         raise Refusal(f"The LAN and the storage link would both use {lan.name}. Set kisscluster_storage_interface to"
                       " the card with the direct cable.")
-    check_bridges(request, lan_tag)
+    check_bridges(request, lan_tag, storage_tag if cable.name == lan.name else 0)
 
     links = {lan.name: Link(lan.name, mtu=own_mtu(lan), master="" if lan_tag else request.bridge)}
     links[cable.name] = links.get(cable.name, Link(cable.name))._replace(mtu=request.storage.mtu or own_mtu(cable))
@@ -86,8 +86,15 @@ def check_values(request: Request) -> None:
         raise Refusal(*reasons)
 
 
-def check_bridges(request: Request, lan_tag: int) -> None:
-    """A bridge on two VLANs would join them, and a VLAN can be the port of only one bridge."""
+def check_bridges(request: Request, lan_tag: int, storage_tag: int) -> None:
+    """A bridge on two VLANs would join them, and a VLAN can be the port of only one bridge.
+
+    `storage_tag`: that of the storage link, if it shares the LAN's card.
+    """
+    for name, tag in request.bridges:
+        if tag == storage_tag:
+            raise Refusal(f"kisscluster_bridges has {name} on VLAN {tag}, which the storage link uses on the same card:"
+                          " expected another VLAN.")
     bridges = dict.fromkeys([(request.bridge, lan_tag), *request.bridges])
     for (name, tag), (other, other_tag) in combinations(bridges, 2):
         if name == other or tag == other_tag:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_interface
 
 from . import syntax
 from .carry import Kept
-from .facts import HEADER, KEPT_HEADER, Files, Link, Machine
+from .facts import HEADER, KEPT_HEADER, NETWORKD, Files, Link, Machine
 
 FOLDER = "/etc/systemd/network"
 PREFIX = f"{FOLDER}/10-kisscluster-"
@@ -63,6 +64,25 @@ def refusals(machine: Machine, manager: str, links: Collection[str]) -> Iterator
         if name in links and theirs in machine.files and os.path.basename(theirs) < ours:
             yield (f"systemd-networkd sets up {name} from {theirs}, and would ignore {ours}, which sorts later."
                    f" Rename the first file to 50-{name}.network, and run networkctl reload.")
+
+
+def claimants(machine: Machine, links: Collection[str]) -> list[str]:
+    """The owner's files that the running daemon may apply to these new links, because it has not read ours for them."""
+    theirs = sorted(machine.files.keys() - own_files(machine)) if NETWORKD in machine.active else []
+    return [path for path in theirs
+            if path.endswith(".network") and any(may_match(machine.files[path], name) for name in links)]
+
+
+def may_match(text: str, name: str) -> bool:
+    """Of a new VLAN or bridge. Both get the card's MAC address, so that excludes neither."""
+    settings = [setting.partition("=") for _, setting in syntax.settings(text)]
+    for key, own in (("Name", [name]), ("Type", ["vlan", "bridge"]), ("PermanentMACAddress", [])):
+        values = " ".join(value for found, _, value in settings if found == f"Match.{key}")
+        patterns = [word.strip("\"'") for word in values.split()]
+        is_plain = patterns and not any(pattern.startswith("!") for pattern in patterns)
+        if is_plain and not any(fnmatchcase(word, pattern) for word in own for pattern in patterns):
+            return False
+    return True
 
 
 def section(title: str, *lines: str, **values: object) -> str:

@@ -31,6 +31,7 @@ from .facts import (
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8"}
 ENCODING = "latin-1"  # keeps comments of any encoding
 FILES = (f"{ifupdown.FOLDER}/*", f"{networkd.PREFIX}*", f"{networkd.PREFIX}*.d/*", networkd.UNMANAGED,
+         f"{networkd.FOLDER}/*.network", "/run/systemd/network/*.network",
          networkd.SETTINGS, network_manager.UNMANAGED, name_servers.RESOLV_CONF, name_servers.FOR_RESOLVED,
          name_servers.FOR_NETWORK_MANAGER)
 RULES = ("/etc/sysctl.conf", "/etc/sysctl.d/*.conf", "/etc/rc.local", "/etc/network/routes", "/etc/network/if-*up.d/*",

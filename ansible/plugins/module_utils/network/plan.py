@@ -57,6 +57,11 @@ def plan(request: Request, machine: Machine) -> Plan:
 
     if machine.has_guests or (is_in_place and wanted.holder not in adopted):
         ports = addable(machine, wanted.links)
+        missing = {name for port in ports for name in (port.name, port.master)} - machine.interfaces.keys()
+        if claimants := networkd.claimants(machine, missing):
+            raise Refusal(*(f"systemd-networkd could apply {path} to the new {' and '.join(sorted(missing))}. Give its"
+                            " [Match] a line Name= with only its own card, or remove the file. Then restart"
+                            " systemd-networkd, or reboot this node." for path in claimants))
         added = additions(machine, ports)
         if reasons := list(own_vlans(machine, added)):
             raise Refusal(*reasons)

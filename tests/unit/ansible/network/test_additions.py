@@ -3,7 +3,7 @@
 import pytest
 
 from plugins.module_utils.network.additions import tagging_guests
-from plugins.module_utils.network.facts import NETWORK_MANAGER, Interface
+from plugins.module_utils.network.facts import NETWORK_MANAGER, NETWORKD, Interface
 from plugins.module_utils.network.plan import REBOOT, plan
 from tests.unit.ansible.network.machines import BARE, MODES, installed, machine, refusal, request
 
@@ -97,3 +97,21 @@ def test_tagged_lan_carries_no_trunk(mode):
     found = installed(mode, BARE, lan, files=plan(request(mode, {"vlan": 10}), machine()).files)
     made = plan(request(mode, bridges=NEW), found)
     assert commands(made) == COMMANDS and not made.additions[0].trunks and REBOOT not in made.notices
+
+
+@pytest.mark.parametrize(("match", "is_refused"), [
+    ("MACAddress=52:54:00:00:00:01", True), ("Name=*", True), ("Name=!lo", True), ("Name=eno1\nName=prod.*", True),
+    ("Name=en*\nMACAddress=52:54:00:00:00:01", False), ("Type=ether", False),
+    ("PermanentMACAddress=52:54:00:00:00:01", False)])
+def test_owners_file_that_a_running_networkd_could_apply_to_the_new_links_is_refused(mode, match, is_refused):
+    found, path = installed(mode), "/etc/systemd/network/50-lan.network"
+    found = found._replace(files={**found.files, path: f"[Match]\n{match}\n[Network]\nDHCP=yes\n"}, active=[NETWORKD])
+    if is_refused:
+        assert f"could apply {path} to the new br20 and prod.20" in refusal(request(mode, bridges=NEW), found)
+    assert commands(plan(request(mode, bridges=NEW), found._replace(active=[]) if is_refused else found)) == COMMANDS
+
+
+def test_bridge_on_the_storage_links_vlan_is_refused_if_they_share_the_card(mode):
+    shared = request(mode, storage={"interface": "eno1", "vlan": 20}, bridges=NEW)
+    assert "br20 on VLAN 20, which the storage link uses" in refusal(shared, machine())
+    assert plan(request(mode, storage={"vlan": 20}, bridges=NEW), machine()).files

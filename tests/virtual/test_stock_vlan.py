@@ -103,7 +103,7 @@ def guest_moves_into_the_vlan(pair, control):
 
 def managers_accept_the_links(pair, control):
     pair.run("node1", "ifup --all", PATIENCE)
-    pair.run("node2", "networkctl reload", PATIENCE)
+    pair.run("node2", "systemctl restart systemd-networkd", PATIENCE)  # as its upgrade does
     pair.wait_until("node2", "networkctl list prod.20 | grep 'enslaved *configured'")
     assert all("prod.20" in ports for ports in pair.both("ls /sys/class/net/br20/brif", PATIENCE))
 

@@ -1,7 +1,7 @@
 """Add a VLAN's bridge to a running node, and touch no other link.
 
 No manager takes part: `networkctl reload` would set the card up anew, and ifup would run the owner's hooks. Both accept
-the links when they find them.
+the links at their next start.
 """
 
 from __future__ import annotations

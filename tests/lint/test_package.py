@@ -83,7 +83,7 @@ def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pag
     assert not [path for path in paths if path.startswith(("lib/", "bin/", "sbin/", "run/", "var/"))]
     assert "usr/share/man/man7/kisscluster-trouble.7.gz" in paths
     pages = [text(path) for path in (*PAGES, *MODULES, *ROOT.glob("docs/**/*.md"), ROOT / "debian/NEWS")]
-    named = {name.rstrip(".") for page in pages for name in re.findall(r"/(usr/share/doc/kisscluster/[\w.-]+)", page)}
+    named = {name.rstrip(".") for page in pages for name in re.findall(r"/(usr/share/doc/kisscluster/[\w./-]+)", page)}
     assert named and named <= paths, "a page names a file that is not there"
 
 

@@ -106,6 +106,7 @@ CASES = [
     Case("kc-resolve", "--keep", [s.split_brain, s.peer_accepts_commands, s.drbd_connects],
          out="kept=node1 vms='web1 web2'\n"),
     Case("kc-restore", "", [s.two_backups], out="vm=web1 running=no\n", after="grep -q 2nd by-res/web1/0"),
+    Case("kc-restore", "--disk", [s.two_backups], after="grep -q 2nd by-res/web1/0"),
     Case("kc-restore", "oldest", [s.two_backups], after="grep -q 1st by-res/web3/0 && grep -q lost by-res/web1/0"),
     Case("kc-rollback", "", [s.snapshot], out=f"vm=web1 back_to=.*\n{RUNS}"),
     Case("kc-snapshot", "", [s.qemu], out=".*snapshot=no\n"),

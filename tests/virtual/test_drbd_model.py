@@ -41,14 +41,14 @@ def differences(traces):
     return "\n".join(filter(None, map(report, traces)))
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_model_agrees_on_the_sample(sample):
     assert ["; ".join(trace.steps) for trace in sample] == [*ONE_VOLUME, *TWO_VOLUMES]
     assert sample[0].seen[3][0].startswith("SyncTarget"), "the next step must interrupt a resync"
     assert not (found := differences(sample)), found
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize("error", PLANTED)
 def test_sample_finds_a_planted_error(sample, monkeypatch, error):
     monkeypatch.setattr(*PLANTED[error])

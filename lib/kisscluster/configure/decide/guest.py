@@ -237,12 +237,16 @@ class Guest:
         """The disks that an interrupted run has begun to add from an image. The guest has not run since."""
         return hold.filling(max(Flag.parse(node.holds.get(self.name)) for node in self.nodes))
 
+    @property
+    def gained(self) -> list[int]:
+        """The blank volumes that its existing resource has on no node yet."""
+        resources = list(filter(None, map(self.resource, self.nodes)))
+        return [number for number in self.blank if resources and not any(found.has(number) for found in resources)]
+
     @cached_property
     def added(self) -> list[Copy]:
         """The images that are copied now to further disks. No other disk of an existing guest is overwritten."""
-        resources = list(filter(None, map(self.resource, self.nodes)))
-        new = [number for number in self.blank if resources and not any(found.has(number) for found in resources)]
-        unused = self.filling.union(set(new) - self._with_old_entry if self.exists else ())
+        unused = self.filling.union(set(self.gained) - self._with_old_entry if self.exists else ())
         return [] if self.fills else [copy for copy in self.definition.further_copies if copy.volume in unused]
 
     @property

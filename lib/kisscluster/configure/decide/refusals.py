@@ -221,10 +221,9 @@ def _of_added(guest: Guest) -> Iterator[Error]:
 
 def _misplaced_image(guest: Guest) -> Iterator[Error]:
     """The disk would be added empty, and could then no longer be filled."""
-    resources, filled = list(filter(None, map(guest.resource, guest.nodes))), {copy.volume for copy in guest.added}
-    empty = [number for number in guest.blank
-             if number not in {*filled, *EXTRA_VOLUMES} and not any(found.has(number) for found in resources)]
-    if resources and empty and ignored_image(guest) and not any(map(cloud_init.is_entry, _other_images(guest))):
+    filled = {copy.volume for copy in guest.added}
+    empty = [number for number in guest.gained if number not in {*filled, *EXTRA_VOLUMES}]
+    if empty and ignored_image(guest) and not any(map(cloud_init.is_entry, _other_images(guest))):
         why = f"an image is in the place of an existing disk. To fill the new disk {empty[0]}, write "
         why += f"[{f'{NO_IMAGE}, ' * empty[0]}IMAGE]. To leave it empty, remove the key"
         yield guest.definition.wrong("import", why)

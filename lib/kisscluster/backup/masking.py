@@ -10,7 +10,7 @@ WORDS = r"passw(?:or[dt]|d)?|passphrase|(?<!-)secret|token"  # QEMU's password-s
 KEYS = rf"(?:{WORDS}|\b(?:pass|data|o?sk|key))=|\b(?:string|value)=(?!\d+(?![\w.-]))"
 OPTION = re.compile(rf"({KEYS})(?:,,|[^,])+", re.I)  # QEMU's options have a comma twice
 MEMBER = re.compile(rf"""((?:{WORDS}|"data)\\?"\s*:\s*)\\?"(?:\\.|[^"\\])*"?""", re.I)  # of QEMU's JSON options
-ISCSI = re.compile(r"(iscsi://[^%/@\s]*%)[^@\s]{1,255}@")  # a CHAP secret is no longer
+ISCSI = re.compile(r"(iscsi://[^%/@\s]*%)[^@\s]{1,255}@")  # a CHAP secret has at most 255 characters
 
 
 def masked(value: str) -> str:

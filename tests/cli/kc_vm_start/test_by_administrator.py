@@ -46,6 +46,15 @@ def test_vm_start_that_waits_for_the_peer_does_not_take_a_later_report_of_its_ol
         assert process.wait(60) == 75
 
 
+def test_vm_start_names_the_split_brain_of_a_guest_of_the_peer_at_once(node: FakeNode) -> None:
+    node.drbd("web2", "StandAlone Secondary/Unknown UpToDate/DUnknown r")
+    put(node.lib / "split-brain/web2", "")
+    done = node.call("kc-vm-start", "--timeout", "5", "web2")
+    assert done.returncode == 75 and "web2: it waits until you choose a copy: kc-resolve web2" in done.stderr
+    node.facts({"peer/local/running/web2": ""})
+    assert node.call("kc-vm-start", "web2").stdout == "vm=web2 running=node2\n"
+
+
 def test_failed_vm_start_prints_qemus_error_message(node: FakeNode) -> None:
     """systemd keeps restarting the guest, which is no success."""
     node.answer("systemctl", "is-active", "echo failed; exit 3")

@@ -14,9 +14,9 @@ from kisscluster.cluster.arguments import PeerCanDoIt
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import CONFIGURE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.peer_report import is_old_instance
-from kisscluster.cluster.decide.promote import NO_GOOD_COPY, Promotion, may_promote, verdict
+from kisscluster.cluster.decide.promote import NO_GOOD_COPY, UNCHOSEN, Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.decide.safety_rules import belongs_here, is_first_choice, is_overwritten
+from kisscluster.cluster.decide.safety_rules import awaits_choice, belongs_here, is_first_choice, is_overwritten
 from kisscluster.cluster.for_tools import empty_disk
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -69,7 +69,7 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool)
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
     while True:
-        facts = facts_of(local, vm)[1]
+        node, facts = facts_of(local, vm)
         if is_old_instance(facts):
             call.error(f"{vm.name}: its instance on the peer is frozen, and only this node has the newest data: "
                        "see kc-status")
@@ -78,6 +78,9 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool)
         if peer.running:
             if call.dry or came_up_on_peer(call, local, vm, end - clock.monotonic()):
                 break
+        elif facts.split_brain and awaits_choice(node, facts):
+            call.error(f"{vm.name}: {UNCHOSEN}: kc-resolve {vm.name}")
+            return Exit.AGAIN
         elif peer.failed or peer.off:
             there = local.config.peer.name
             ended = f"{vm.name} ended on {there}; to start it, type: "

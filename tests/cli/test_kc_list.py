@@ -269,6 +269,12 @@ def test_display_that_was_added_to_a_running_guest_is_not_offered_before_its_nex
     assert "older configuration" in lines["state"] and lines["screen"].endswith("kc-console web1")
 
 
+def test_named_guest_shows_an_interrupted_restore(pair: FakeNode) -> None:
+    assert shown(pair, "old")["state"] == "stopped"
+    pair.facts({"local/unfinished/old": "yes 1 kc-restore old"})
+    assert shown(pair, "old")["state"] == "stopped, and a change of its disks is not finished: see kc-status"
+
+
 @pytest.mark.parametrize(("vnc", "address"), [
     ("socket", "/run/x/vnc"), (":1", "localhost:5901"), ("[::1]:20,share=ignore", "[::1]:5920"),
     ("unix:/tmp/a", "/tmp/a"), ("none", ""), ("", "")])

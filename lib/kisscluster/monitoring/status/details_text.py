@@ -12,6 +12,8 @@ from kisscluster.monitoring.status.list_table import short
 
 def _state(row: GuestRow) -> str:
     text = row.state.value if row.place is Place.NOWHERE else f"{row.state.value} on {row.runs_on}"
+    if row.overwritten:
+        return f"{text}, and a change of its disks is not finished: see kc-status"
     return f"{text}, with an older configuration: this one applies from its next start" if row.older else text
 
 

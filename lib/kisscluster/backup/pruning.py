@@ -34,6 +34,7 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.cluster.peer_ssh import ask_peer
 
+DELETED = "deleted"  # begins the line about each deletion, which kc-night repeats
 PEER_TIMEOUT = 30.0
 RECIPE = '"Delete a retired guest\'s backups" in /usr/share/doc/kisscluster/backup.md'
 
@@ -79,8 +80,8 @@ def delete(call: Call, store: Store, old: list[Backup]) -> bool:
     """Print each deletion. Return False if the store refuses them by design."""
 
     def deleted(name: str) -> None:
-        call.log(f"deleted {store.address(name)}")
-        journal.log("kc-backup", f"deleted {store.address(name)}", journal.NOTICE)
+        call.log(f"{DELETED} {store.address(name)}")
+        journal.log("kc-backup", f"{DELETED} {store.address(name)}", journal.NOTICE)
 
     if call.dry:
         for one in old:

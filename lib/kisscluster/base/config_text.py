@@ -9,6 +9,8 @@ UNREAD = "\ufffd"  # replaces bytes that are not valid UTF-8
 COMMAND_KEYS = ("fence", "power_on")  # their values may contain a password
 SHELL_KEYS = (*COMMAND_KEYS, "extra")  # their quotes and comments follow a shell's rules
 SECRET = object()  # hides the value of a command, also under a misspelt key
+MISSING = "missing"
+TOP_MISTAKE = rf": section top, (key (\w+), ({MISSING})?.*)"  # the rest of a mistake() outside any section
 
 
 def short(text: str) -> str:
@@ -18,7 +20,7 @@ def short(text: str) -> str:
 def mistake(file: str, section: str, key: str, value: object, expected: str) -> str:
     """Format one error."""
     if value is None:
-        shown = "missing"
+        shown = MISSING
     elif value is SECRET:
         shown = "value not shown"
     else:

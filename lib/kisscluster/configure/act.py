@@ -31,7 +31,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks, unit_settings, zeroing
 from kisscluster.configure.decide import hold, new_space, resource_text, steps
 from kisscluster.configure.decide.guest import with_metadata
-from kisscluster.configure.decide.progress import progress
+from kisscluster.configure.decide.progress import ZEROED, progress
 from kisscluster.configure.disks import change
 from kisscluster.hypervisor import qemu
 from kisscluster.hypervisor.flushing import flush_both_copies
@@ -141,7 +141,7 @@ class Actor:
         if zeroed.done < zeroed.total:
             speed = zeroed.now / max(clock.monotonic() - begun, 0.001)
             name = f"{step.guest}: {step.path} on {step.node}"
-            self.progress.append(progress(name, zeroed.done, zeroed.total, speed, "zeroed"))
+            self.progress.append(progress(name, zeroed.done, zeroed.total, speed, ZEROED))
             raise Paused
 
     def _demote(self, name: str) -> None:

@@ -20,6 +20,7 @@ from kisscluster.configure.decide import facts, steps
 from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.configure.decide.plan import plan
 from kisscluster.configure.decide.progress import is_about_zeroing as is_about_zeroing
+from kisscluster.configure.decide.refusals import lack_of_room as lack_of_room
 from kisscluster.configure.decide.register import owner_key
 from kisscluster.configure.observe import look
 

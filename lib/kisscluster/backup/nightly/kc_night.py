@@ -18,7 +18,7 @@ from kisscluster.backup.nightly.schedule import UNWANTED, Task, due, is_expected
 from kisscluster.backup.pair import save
 from kisscluster.backup.pair_id import store_pair_id
 from kisscluster.backup.policy import policy_of
-from kisscluster.backup.pruning import is_backing_up, is_restoring
+from kisscluster.backup.pruning import DELETED, is_backing_up, is_restoring
 from kisscluster.backup.store.contents import configured_stores
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.stores import open_store
@@ -140,7 +140,7 @@ def concerned(local: LocalNode, task: Task) -> list[str]:
 def relay_deletions(call: Call, done: Completed) -> None:
     """For a typed kc-night. kc-backup writes them to the journal itself."""
     for line in done.stderr.splitlines():
-        if line.startswith("kc-backup: deleted ") and not read_by_journal():
+        if line.startswith(f"kc-backup: {DELETED} ") and not read_by_journal():
             call.log(line.removeprefix("kc-backup: "))
 
 

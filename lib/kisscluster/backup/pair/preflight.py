@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
@@ -14,16 +13,17 @@ from kisscluster.base.config import Config
 from kisscluster.base.run import run
 
 TIMEOUT = 600.0
-NO_ROOM = re.compile(r"vm/(\S+)\.yml: key (?:disks|pool|firmware|tpm), .*?: (\S+: (?:no )?volume group .*)")
 
 
 def without_room(call: Call, config: Config, definitions: Mapping[str, NewDefinition]) -> dict[str, str]:
     """The guests whose disks do not fit, with the reason. Other errors are warnings: an edit can fix them later."""
+    from kisscluster.configure.api import lack_of_room  # it loads the whole planner
+
     errors = _check(call, config, definitions) if definitions else []
     for line in errors:
-        if not NO_ROOM.fullmatch(line):
+        if not lack_of_room(line):
             call.warn(f"kc-configure will refuse this: {line}")
-    return {found[1]: found[2] for line in errors if (found := NO_ROOM.fullmatch(line))}
+    return dict(filter(None, map(lack_of_room, errors)))
 
 
 def _check(call: Call, config: Config, definitions: Mapping[str, NewDefinition]) -> list[str]:

@@ -4,6 +4,7 @@ from kisscluster.base.definition_text import COPY_RATE, MIB, amount
 from kisscluster.base.durations import about
 
 HARD_DISK_RATE = 150 * MIB  # bytes a second
+TO_ZERO, ZEROED = "to zero", "zeroed"
 
 
 def announcement(name: str, size: int) -> str:
@@ -11,7 +12,7 @@ def announcement(name: str, size: int) -> str:
 
 
 def zeroing_announcement(name: str, size: int) -> str:
-    return f"{name}: {amount(size)} to zero: about {about(size / HARD_DISK_RATE)} on a hard disk"
+    return f"{name}: {amount(size)} {TO_ZERO}: about {about(size / HARD_DISK_RATE)} on a hard disk"
 
 
 def progress(name: str, done: int, total: int, speed: float, verb: str = "copied") -> str:
@@ -20,4 +21,4 @@ def progress(name: str, done: int, total: int, speed: float, verb: str = "copied
 
 
 def is_about_zeroing(line: str) -> bool:
-    return " to zero: about " in line or " zeroed, " in line
+    return f" {TO_ZERO}: " in line or f" {ZEROED}, " in line

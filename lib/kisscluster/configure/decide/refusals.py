@@ -7,6 +7,7 @@ from itertools import product
 
 from kisscluster.base.config import CREATION_KEYS, VM, Vm
 from kisscluster.base.config_parser import stated
+from kisscluster.base.config_text import TOP_MISTAKE
 from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
@@ -31,6 +32,7 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity, volume_name
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
 SECTORS = "see `sectors` in /usr/share/doc/kisscluster/trouble.md"
+GROUP = "volume group"
 UNIQUE = {"identity": "a UUID", "mac": "an address", "vnc": "a display"}
 
 
@@ -40,7 +42,7 @@ def of_conf(definition: Definition, text: str, nodes: Sequence[Node]) -> Iterato
         parsed(definition.name, text, nodes[0])
     except Failure as failure:
         for line in str(failure).split("\n"):
-            found = re.match(r": section top, (key (\w+), (missing)?.*)", line)
+            found = re.match(TOP_MISTAKE, line)
             if not found:
                 yield definition.error(line.removeprefix(": "))
             elif not found[3]:
@@ -393,7 +395,7 @@ def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
         pool, key, why = pool_of(volume.path), _key(volume.number), ""
         extent = node.extents.get(pool, 0)
         if pool not in node.room:
-            key, why = "pool", f"no {'directory' if pool.startswith('/') else 'volume group'} {pool}"
+            key, why = "pool", f"no {'directory' if pool.startswith('/') else GROUP} {pool}"
         elif not extent:  # files are sparse
             why = f"{pool} has {node.room[pool] >> 20} MiB in total" if size > node.room[pool] else ""
         else:
@@ -402,12 +404,18 @@ def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
             free = left[node.name, pool]
             left[node.name, pool] -= more
             if more > free >= 0:
-                why = f"volume group {pool} has {free >> 20} MiB left, but {more >> 20} MiB are needed"
+                why = f"{GROUP} {pool} has {free >> 20} MiB left, but {more >> 20} MiB are needed"
         if why:
             errors.append(guest.definition.wrong(key, f"{node.name}: {why}"))
     if not errors:
         room.update(left)
     return errors
+
+
+def lack_of_room(line: str) -> tuple[str, str] | None:
+    """The guest and the reason, if this is an error of of_room() about a volume group."""
+    found = re.fullmatch(rf"vm/(\S+)\.yml: key (?:disks|pool|firmware|tpm), .*?: (\S+: (?:no )?{GROUP} .*)", line)
+    return (found[1], found[2]) if found else None
 
 
 def of_twins(

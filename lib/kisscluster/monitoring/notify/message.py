@@ -10,7 +10,7 @@ from kisscluster.base.state import as_value
 from kisscluster.monitoring.notify.alarms import Alarm, causes, names
 from kisscluster.monitoring.notify.due_messages import PROBLEM, RECOVERY, Sent
 from kisscluster.monitoring.notify.hooks import Notification
-from kisscluster.monitoring.notify.wrap import WIDTH, shortened, wrap_command, wrapped
+from kisscluster.monitoring.notify.wrap import WAS, WIDTH, shortened, wrap_command, wrapped
 
 TEST = "test"
 ALL_RUN = "all guests run"
@@ -37,7 +37,7 @@ class Message(NamedTuple):
             ends = [f"{names(well)} recovered"] if well else []
             if self.stopped:
                 ends.append(f"{names(self.stopped)} {'were' if self.stopped[1:] else 'was'} stopped")
-            return f"{' and '.join(ends)} after {lasted}; it was: {self.cause.text}"
+            return f"{' and '.join(ends)} after {lasted}; {WAS}{self.cause.text}"
         return str(self.cause)
 
 

@@ -3,14 +3,19 @@
 import re
 import textwrap
 
+from kisscluster.base.alarm_catalogue import ALARMS
+
 WIDTH = 76
 MAX_CAUSE = 120  # characters; with the rest of its subject, that fits into a text message
 # A shell word, and the operators that may end a line without a backslash
 WORD = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\])+""")
 PARTS = ("&&", "||", ";")
 JOINTS = (*PARTS, "|")
-# Words that name no cause stay in one clause with what follows them
-NO_CAUSE = re.compile(r"(it was|not running|could not (start|be tried) on [^:;]+):$")
+WAS = "it was: "  # in a recovery, before the alarm's text
+# The beginnings of these texts name no cause, so they stay in one clause with what follows them
+LABELS = [WAS, *(ALARMS[key].text.format(node="[^:;]+", reason="")
+                 for key in ("down:pending", "unready:failed", "unready:untried"))]
+NO_CAUSE = re.compile("|".join(f"{label.strip()}$" for label in LABELS))
 
 
 def wrapped(text: str, label: str = "") -> list[str]:
@@ -34,7 +39,7 @@ def wrap_command(command: str) -> list[str]:
 def shortened(text: str, room: int, least: int = 1) -> str:
     """Drop clauses from the end until the text fits. The first `least` clauses name the cause, and stay."""
     clauses: list[str] = []
-    for clause in re.split(r"(?<=[:;]) (?!it was: )", text):
+    for clause in re.split(rf"(?<=[:;]) (?!{WAS})", text):
         clauses.append(f"{clauses.pop()} {clause}" if clauses and NO_CAUSE.search(clauses[-1]) else clause)
     while len(clauses) > least and len(" ".join(clauses)) > room:
         clauses.pop()

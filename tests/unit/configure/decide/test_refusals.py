@@ -9,6 +9,7 @@ import pytest
 
 from kisscluster.base.config import derived_mac
 from kisscluster.base.run import Completed
+from kisscluster.configure.decide.refusals import lack_of_room
 from kisscluster.hypervisor.hardware import identity
 from tests.cli.node import put
 from tests.unit.configure.model import MIB, WRITTEN, Pair
@@ -57,6 +58,14 @@ def test_new_guest_is_refused_for_a_duplicate_mac_or_uuid_or_for_something_that_
     web.node2.qemu = 7
     web.define("shop", **keys)
     assert web.refusal().startswith(f"vm/shop.yml: {why}") and "shop" not in web.numbers()
+
+
+@pytest.mark.parametrize(("keys", "lacks_room"), [({"disks": ["98M"]}, True), ({"pool": "/dev/vg0/thin"}, True),
+                                                  ({"iso": "/none.iso"}, False)])
+def test_restore_recognises_a_refusal_for_lack_of_room(web: Pair, keys: dict[str, Any], lacks_room: bool) -> None:
+    web.define("shop", **keys)
+    line = web.refusal().splitlines()[0]
+    assert lack_of_room(line) == (("shop", line[line.index("node1: "):]) if lacks_room else None)
 
 
 def test_import_of_an_image_larger_than_its_disk_is_refused(pair: Pair) -> None:

@@ -7,9 +7,11 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.journal import split_key
 from kisscluster.base.node_names import from_peer
+from kisscluster.base.problem import problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
+from kisscluster.cluster.act.snapshot_warning import snapshot_refusal
 from kisscluster.cluster.arguments import PeerCanDoIt
 from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import CONFIGURE, NodeFacts, VmFacts
@@ -18,16 +20,16 @@ from kisscluster.cluster.decide.promote import NO_GOOD_COPY, UNCHOSEN, Promotion
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_choice, belongs_here, is_first_choice, is_overwritten
 from kisscluster.cluster.for_tools import empty_disk
+from kisscluster.cluster.observe.capacity import without_memory
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.cluster.peer_ssh import ask_peer
 from kisscluster.hypervisor import qemu
 
 MIN_SSH_TIMEOUT = 3.0  # seconds; even with a short --timeout, a running guest is a success
 
 
 def warn_of_old_keys(call: Call, name: str) -> None:
-    from kisscluster.base.problem import problem
-
     call.log(f"warning: {name}: {problem('keys:old', name).shown()['text']}")
 
 
@@ -51,8 +53,6 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
 
     A start needs no ssh. If QEMU cannot be asked, the heartbeat counts, with a warning.
     """
-    from kisscluster.cluster.peer_ssh import ask_peer  # not for a failover
-
     peer, end = local.config.peer, clock.monotonic() + max(timeout, MIN_SSH_TIMEOUT)
     done = ask_peer(local, f"kc-monitor -q {vm.name} qmp query-status", end)
     if done.status in (Exit.OK, Exit.NO, Exit.UNAVAILABLE, Exit.TIMEOUT):
@@ -122,8 +122,6 @@ def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
 
 def warn_of_memory(call: Call, local: LocalNode, vm: Vm) -> None:
     """The limit holds back only automatic starts."""
-    from kisscluster.cluster.observe.capacity import without_memory  # not for a failover
-
     others = [other for other in known_vms(local)[0] if other.name != vm.name]
     if why := without_memory(local, [*others, vm]).get(vm.name):
         call.warn(f"{vm.name}: starting it although {why}; the kernel may kill a guest")
@@ -147,8 +145,6 @@ def check_snapshot_stays(local: LocalNode, vm: Vm) -> None:
     node, facts = facts_of(local, vm)
     left_behind = facts.me if _is_for_peer(node, facts) else facts.peer
     if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):
-        from kisscluster.cluster.act.snapshot_warning import snapshot_refusal  # not for a failover
-
         raise snapshot_refusal(f"{vm.name} cannot run on its snapshot's node now, and a start", [vm.name])
 
 

@@ -13,11 +13,6 @@ from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.act import confine
-from kisscluster.cluster.act.starting import (
-    check_snapshot_stays,
-    start_guest,
-    warn_of_old_keys,
-)
 from kisscluster.cluster.arguments import (
     edited_vm,
     for_unit,
@@ -79,6 +74,8 @@ def note_old_keys(call: Call, vm: Vm, variables: str) -> None:
     """Leave the warning for kc-status, which cannot read the volume. An error here must not prevent the start."""
     with suppress(OSError):
         if vm.firmware == SECURE and firmware.has_old_keys(variables):
+            from kisscluster.cluster.act.starting import warn_of_old_keys
+
             warn_of_old_keys(call, vm.name)
             call.run.write(Run.OLD_KEYS / vm.name, "")
 
@@ -191,6 +188,8 @@ def start_one(call: Call) -> int:
             call.refuse(f"{vm.name}: not started: {why}")
             return Exit.AGAIN
         return exec_with_retry(call, local, vm)
+    from kisscluster.cluster.act.starting import check_snapshot_stays, start_guest  # not for a failover
+
     vm = edited_vm(call, local)
     check_snapshot_stays(local, vm)
     call.note_typed()

@@ -40,6 +40,19 @@ def failover_seconds(world, steps, seed=0):
     return apart(play)
 
 
+def test_start_is_queued_at_once_after_the_deadtime_although_commands_start_slowly():
+    def play():
+        world.pace.command = 0.4
+        world.run(3)
+        faults.do(world, parse_step(DEATH))
+        world.run(4)
+        lines = ("sees storage=down", "kc-quorum: decision: all", "kc-failover: start web1")
+        return [next(time for time, _, text in world.lines if time > 3 and words in text) for words in lines]
+    world = pair(0.0)
+    silent, decided, queued = apart(play)
+    assert silent <= decided <= queued < silent + 0.1
+
+
 def few_and_many(few, many):
     return [pytest.param(few, marks=pytest.mark.long), pytest.param(many, marks=pytest.mark.rare)]
 

@@ -64,6 +64,7 @@ class Run:
     # The decision, and kc-failover's work
     WAKE = RunFolder("wake").by("cli daemon DRBD")
     HEARTBEAT = RunFolder("heartbeat").by("state")  # kc-heartbeat's wake-up files, and the targets of ALIVE and LINKS
+    EARLY = RunFile("heartbeat/early").by("daemon")  # the peer is about to count as silent; see act/head_start.py
     LAST_RUN = RunFolder("last").by("wakeups")  # by command, the uptime of its last run; kc-status reports an old one
     DECISION = RunFile("decision").by("votes")
     LOCAL = RunFolder("local").by("flags votes failure_record")  # see Flags

@@ -12,6 +12,7 @@ from kisscluster.base.systemd import FENCE, enqueue, unit
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.decision_report import report_decision
 from kisscluster.cluster.act.flags import clear_failure, request_migration
+from kisscluster.cluster.act.head_start import await_quorum
 from kisscluster.cluster.act.markers import claim
 from kisscluster.cluster.act.snapshot_warning import warn_of_peers_snapshots
 from kisscluster.cluster.act.wakeups import (
@@ -326,7 +327,10 @@ def work(call: Call) -> int:
     elif call.options.leave and is_typed(call) and not call.run.has(Run.LEAVING):
         # --leave disconnects the second copy of the peer's guests
         raise Failure(Exit.USAGE, "this node is not shutting down: to move its guests away, type kc-standby on")
-    return leave(call) if call.options.leave else run_once(call)
+    if call.options.leave:
+        return leave(call)
+    await_quorum(call)
+    return run_once(call)
 
 
 DANGER = "these jobs can stop guests, cut their power, switch the peer off, or reset this node."

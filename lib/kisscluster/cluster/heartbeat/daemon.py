@@ -45,7 +45,7 @@ LULL = 3.0  # seconds without a change, so that a failover or a fence handler ha
 # Seconds. For RECENT after a change, kc-failover is woken every OFTEN: some rules depend only on a fact's age
 RECENT, OFTEN = 60.0, 5.0
 UNSETTLED = 10.0  # seconds between two wake-ups after that, while anything is pending or wrong; else the timers do
-URGENT = (Run.LINKS, Run.HUNG.prefix, Run.NO_RESET, Run.LOCAL.peer.prefix, Run.YIELDS.peer.prefix)
+URGENT = (Run.HUNG.prefix, Run.NO_RESET, Run.LOCAL.peer.prefix, Run.YIELDS.peer.prefix)
 TROUBLES = (Run.WRONG.prefix, Run.FREEZING.prefix, Run.MISSED.prefix)
 # Flags that must be saved here before the node that set them goes away
 PEER_FLAGS = tuple(
@@ -85,6 +85,7 @@ class Daemon:
         self.asked: float | None = None  # the silence of the peer that last caused an immediate ping
         self.peer_absent_at = 0.0  # when the peer was last not alive
         self.news, self.look = -inf, inf  # the last change, and the next deferred wake-up
+        self.is_early = False  # Run.EARLY exists
         self.local: dict[str, str] = {}
         self.logged: dict[str, float] = {}
         if self.frames.fileno() < 0:
@@ -165,8 +166,10 @@ class Daemon:
         if "links" in changed and self.liveness.peer_boot and not self.liveness.alive(now):
             self._log(journal.PEER_SILENT)
         urgent = any(name.startswith(URGENT) or "/Diskless" in self.local.get(name, "") for name in changed)
-        if urgent or self._marks_lag(now, changed):
+        urgent = urgent or self._marks_lag(now, changed)
+        if urgent or Run.LINKS in changed:
             self._wake("failover")
+        self._start_early(now, not urgent and self.liveness.falls_silent(now))
         # A peer whose disk hangs waits for our decision, and its reset must be recorded
         is_news = not changed.isdisjoint((Run.LINKS, Run.SENT_NO_RESET.peer))
         hangs = is_news and Run.SENT_NO_RESET in self.liveness.reported
@@ -179,6 +182,20 @@ class Daemon:
                 self._wake("failover", "quorum")
             self.look = now + (OFTEN if waits_for_time else UNSETTLED)
         self._complain(now)
+
+    def _start_early(self, now: float, wanted: bool) -> None:
+        """Let kc-quorum and kc-failover start now, and wait for the facts. A run that is already due must not wait."""
+        with suppress(OSError):  # they then start in time
+            if self.is_early and not wanted:
+                self.is_early = False
+                self.run_dir.remove(Run.EARLY)
+            elif wanted and not self.is_early and self.liveness.alive(now) and not self._has_woken():
+                self.run_dir.touch(Run.EARLY)
+                self.is_early = True
+                self._wake("failover")
+
+    def _has_woken(self) -> bool:
+        return any(self.run_dir.has(folder / "failover") for folder in (Run.WAKE, Run.HEARTBEAT))
 
     def _is_quiet(self) -> bool:
         """Nothing is pending or wrong, so no rule waits for time to pass."""

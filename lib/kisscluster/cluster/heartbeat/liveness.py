@@ -25,6 +25,9 @@ MAX_PEER_FACTS = 20000  # several times what 500 guests need
 FORWARDING_DELAY = 60.0  # seconds for which a switch port may forward nothing after the link comes up
 DRBD_OUTLASTS = 3.0  # seconds by which DRBD's connection may outlast a dead peer's last heartbeat
 MAX_UNREADABLE = 8  # 0.10 adds two datagrams of protocol 1 to each heartbeat while it does not hear us
+HEAD_START = 1.2  # seconds in which a slow machine starts kc-quorum and kc-failover
+MISSED = 3.5  # intervals of silence before that; a few lost heartbeats start nothing
+PING_TIME = 0.1  # seconds in which a switch has usually answered
 UNVERSIONED = "0.1"  # the release that reports no version
 NEVER = -math.inf
 
@@ -407,6 +410,13 @@ class Liveness:
     def wants_ping(self) -> bool:
         """Is the peer silent, with fewer than two pings answered since?"""
         return self.silent_since is not None and len(self.confirmed) < 2
+
+    def falls_silent(self, now: float) -> bool:
+        """Does the peer's deadtime end soon, or has it just ended, and the first pings since are still under way?"""
+        if self.silent_since is not None:
+            return self.wants_ping() and now - self.silent_since < PING_TIME
+        left = max(path.heard_at for path in self.paths.values()) + self.times.deadtime - now
+        return left < min(HEAD_START, self.times.deadtime - MISSED * self.contest.terms.peer_interval)
 
     def links(self, now: float) -> Links:
         gap, gap_seconds = ("", 0.0) if self.unbroken or self.alive(now) else self.gaps.doubt()

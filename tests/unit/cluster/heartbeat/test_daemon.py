@@ -23,6 +23,7 @@ from kisscluster.cluster.observe import kernel
 from tests.unit.cluster.heartbeat.nodes import LASTING
 from tests.unit.facts import EVEN
 
+EARLY = "heartbeat/early"
 SOURCE = "SyncSource Secondary/Secondary UpToDate/Inconsistent r"
 NODES = (Node("node1", "192.0.2.11", "10.0.0.1", ""), Node("node2", "192.0.2.12", "10.0.0.2", ""))
 PAYLOAD = Payload("demo", "node2", "production/frames", "b" * 32, 5, {}, {"local/lan": "steady"}, "", "")
@@ -49,19 +50,22 @@ class DaemonWithPeer:
         self.run.remove("wake/failover")
         self.run.remove("wake/quorum")
         for _ in range(round(seconds / 0.5)):
-            self.now += 0.5
-            self.seq += 1
-            for network in ("storage", "production") if self.peer_sends else ():
-                seq, heard = self.seq * 2 + (network == "production"), {self.liveness.boot: self.liveness.seq}
-                payload = Payload("demo", "node2", network, "b" * 32, seq, heard, dict(self.peer_facts))
-                self.liveness.receive(self.now, network, payload)
-            if self.switch:
-                self.liveness.answered(self.now, "switch", self.now)
-                self.liveness.answered(self.now, "switch", self.now + 0.001)
-            local = self.daemon.exchange.local(self.liveness)
-            self.liveness.loop(self.now, local)
-            self.daemon._round(self.now, local, tick=False)
+            self.beat()
         return set(self.run.names("wake"))
+
+    def beat(self) -> None:
+        self.now += 0.5
+        self.seq += 1
+        for network in ("storage", "production") if self.peer_sends else ():
+            seq, heard = self.seq * 2 + (network == "production"), {self.liveness.boot: self.liveness.seq}
+            payload = Payload("demo", "node2", network, "b" * 32, seq, heard, dict(self.peer_facts))
+            self.liveness.receive(self.now, network, payload)
+        if self.switch:
+            self.liveness.answered(self.now, "switch", self.now)
+            self.liveness.answered(self.now, "switch", self.now + 0.001)
+        local = self.daemon.exchange.local(self.liveness)
+        self.liveness.loop(self.now, local)
+        self.daemon._round(self.now, local, tick=False)
 
 
 @pytest.fixture
@@ -86,10 +90,44 @@ def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str])
 
 def test_heartbeat_triggers_failover_at_once_and_quorum_later_when_the_peer_is_silent(pair: DaemonWithPeer) -> None:
     pair.peer_sends = False
-    assert pair.step(2.5) == set()
+    pair.step(2.5)
     assert pair.step(1) == {"failover"}
     assert pair.step(LULL) == {"failover", "quorum"}
     assert pair.step(LULL) == set()
+
+
+def test_commands_start_early_and_wait_until_the_silence_and_the_pings_are_published(pair: DaemonWithPeer) -> None:
+    pair.peer_sends = False
+    assert pair.step(1.5) == set() and not pair.run.has(EARLY)
+    assert pair.step() == {"failover"} and pair.run.has(EARLY)
+    assert pair.step() == set() and pair.run.has(EARLY)
+    assert pair.step() == {"failover"} and pair.run.has(EARLY) and "storage=down" in pair.run.read("links")
+    assert pair.step() == {"failover"} and not pair.run.has(EARLY) and "ping=up" in pair.run.read("links")
+
+
+@pytest.mark.parametrize("event", ["peer", "disk", "switch"])
+def test_early_commands_continue_when_the_peer_is_heard_or_its_disk_fails_or_no_ping_returns(
+        pair: DaemonWithPeer, disks: dict[str, str], event: str) -> None:
+    pair.peer_sends = False
+    pair.step(2)
+    assert pair.run.has(EARLY)
+    pair.peer_sends, pair.switch = event == "peer", event != "switch"
+    if event == "disk":
+        disks["web1"] = "Connected Primary/Secondary UpToDate/Diskless r"
+    pair.step(1.5 if event == "switch" else 0.5)
+    assert not pair.run.has(EARLY)
+
+
+@pytest.mark.parametrize("file", ["wake/failover", "heartbeat/failover"])
+def test_run_that_is_due_already_is_not_held_for_the_peers_silence(pair: DaemonWithPeer, file: str) -> None:
+    pair.peer_sends = False
+    pair.step(1.5)
+    pair.run.flag(file)
+    pair.beat()
+    assert not pair.run.has(EARLY)
+    pair.run.remove(file)
+    pair.beat()
+    assert pair.run.has(EARLY)
 
 
 def test_heartbeat_keeps_triggering_failover_and_quorum_for_a_while_after_a_change(pair: DaemonWithPeer) -> None:

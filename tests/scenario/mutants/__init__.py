@@ -18,6 +18,7 @@ from typing import Any
 
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import VarFolder
+from kisscluster.cluster.act.reset import sysrq_trigger
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
@@ -118,7 +119,7 @@ def reads_first(right: Any) -> Any:
 
 def at_once(runner: Any, is_frozen: Any) -> None:
     """Reset the node without a last check of the disk."""
-    runner.put("/proc/sysrq-trigger", "b")
+    runner.put(sysrq_trigger(), "b")  # a unit test runs this with a real Runner
 
 
 def as_if_good(vm: Any) -> Any:

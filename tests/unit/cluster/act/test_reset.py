@@ -16,3 +16,12 @@ def test_node_is_reset_even_if_python_can_no_longer_load_the_subprocess_module(
     monkeypatch.setitem(sys.modules, "subprocess", None)
     reset(Runner(dry=False, verbose=False, timeout=10), is_frozen=lambda: True)
     assert (tmp_path / "sysrq").read_text() == "b"
+
+
+def test_node_is_not_reset_if_its_disk_has_reconnected_while_the_journal_was_synced(
+        monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("KC_SYSRQ", str(tmp_path / "sysrq"))
+    runner, programs = Runner(dry=False, verbose=False, timeout=10), []
+    monkeypatch.setattr(runner, "do", lambda *argv, **_: programs.append(argv[0]))
+    reset(runner, is_frozen=lambda: not programs)
+    assert programs == ["journalctl"] and not (tmp_path / "sysrq").exists()

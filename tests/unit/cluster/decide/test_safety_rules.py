@@ -8,6 +8,7 @@ from kisscluster.cluster.decide.safety_rules import (
     belongs_here,
     both_ahead,
     is_mirrored,
+    keeps_old_instance_out,
     leaves_behind,
     may_give_up,
     may_go_alone,
@@ -178,3 +179,10 @@ def test_disk_counts_as_the_only_current_copy_before_the_peer_disconnects_to_shu
 def test_mark_as_newer_is_doubted_if_both_nodes_have_it_on_a_disconnected_unused_disk(
         guest: VmFacts, expected: bool) -> None:
     assert both_ahead(guest) is expected
+
+
+@pytest.mark.parametrize(("links", "peer", "expected"), [
+    (f.DEAD, copy(), True), (Links(), copy(f.FROZEN), True), (Links(), copy(f.APART), False)])
+def test_takeover_also_keeps_the_old_instance_out_while_the_disk_is_still_down_after_a_boot(
+        links: Links, peer: object, expected: bool) -> None:
+    assert keeps_old_instance_out(node(links), vm(None, peer, takeover=True)) is expected

@@ -6,7 +6,7 @@
 
 - name: Report why DRBD's options for speed were not added
   ansible.builtin.debug:
-    msg: "{{ upgrade_speed.skipped_because }}. Set al-extents and max-buffers by hand: see /usr/share/doc/kisscluster/performance.md."
+    msg: "{{ upgrade_speed.skipped_because }}. Set al-extents and max-buffers by hand: see /usr/share/doc/kisscluster/drbd.md."
   when: upgrade_speed.skipped_because | length > 0
 
 # The node is empty, so this disturbs no migration. The nodes need not agree on these options, and stay connected.

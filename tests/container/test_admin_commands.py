@@ -191,6 +191,7 @@ def test_kc_vm_start_succeeds_only_if_qemu_starts_on_the_peer(cluster: Container
     cluster.run("node1", "kc-vm-start web1")
 
 
+@pytest.mark.hours
 def test_kc_doctor_reports_four_deliberately_broken_settings_and_nothing_else(cluster: ContainerPair) -> None:
     set_up_ssh(cluster)
     for node in NODES:

@@ -324,6 +324,7 @@ def wait_for_status(pair: ContainerPair, text: str) -> None:
         pair.wait(lambda node=node: text in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {text}")
 
 
+@pytest.mark.hours
 def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_guests(cluster: ContainerPair) -> None:
     """drbdadm reads all files before it acts. Both nodes report the error beforehand."""
     cluster.run("node2", "sed -i 's/protocol C;/protocol C/' /etc/drbd.d/web2.res")

@@ -72,7 +72,7 @@ def test_collection_imports_only_what_the_library_of_the_last_release_has(tmp_pa
     subprocess.run(["/usr/bin/python3", "-c", "\n".join(imports)], cwd=library, env={}, check=True)
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize("program", [str(DEBIAN), "ansible-playbook"])
 @pytest.mark.parametrize("module", [*(f"kisscluster.pair.{name}" for name in REMOVED), "plan"])
 def test_playbook_that_calls_a_removed_module_gets_an_error_that_names_the_role_vms(

@@ -67,6 +67,7 @@ def test_last_release_that_hears_nothing_is_not_blamed_for_its_secret_or_its_ver
     assert heartbeats.read("node1", "peer/local/version") == version
 
 
+@pytest.mark.hours
 @pytest.mark.parametrize("commit", UNSUPPORTED)
 def test_unsupported_peer_raises_an_alarm_and_neither_node_takes_over(
         heartbeats: HeartbeatPair, tmp_path: Path, commit: str) -> None:

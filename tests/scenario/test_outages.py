@@ -234,6 +234,7 @@ def test_guest_that_keeps_writing_uefi_variables_is_restarted_after_three_attemp
     assert "web2" in pair.runs_on("node1") and pair.world.story().count("stays web2") == 3
 
 
+@pytest.mark.hours
 def test_large_uefi_guest_that_boots_twice_while_its_node_reboots_migrates_live():
     world = World(vms=("web1",), loads={"web1": replace(SIZES["large"])},
                   vm_settings={"web1": {"firmware": "uefi", "hardware": "9"}})
@@ -245,6 +246,7 @@ def test_large_uefi_guest_that_boots_twice_while_its_node_reboots_migrates_live(
     assert "stays web1" in world.story() and pair.runs_on("node2") == {"web1"} and not world.harm.boots
 
 
+@pytest.mark.hours
 @on(UNLIKE)
 def test_failback_is_repeated_until_the_guest_writes_no_more_uefi_variables(pair):
     pair.play("reboot node2", 15, "variables web2 0.5", 180)
@@ -271,6 +273,7 @@ def test_storage_link_that_fails_during_the_peers_reboot_is_named(pair):
     assert {message.node for message in pair.heard if "the storage link is down" in message.subject} == set(NODES)
 
 
+@pytest.mark.hours
 @on(DATABASE)
 def test_node_that_shuts_down_sends_no_message_about_a_disk_that_it_has_left(pair):
     """A guest's migration that ends just as the shutdown begins leaves its disk so."""
@@ -281,6 +284,7 @@ def test_node_that_shuts_down_sends_no_message_about_a_disk_that_it_has_left(pai
     assert node1.units.leaving and "web2: disk StandAlone" in pair.world.story() and not pair.heard
 
 
+@pytest.mark.hours
 @on(0)
 def test_lost_lan_of_a_node_in_standby_is_an_alarm_of_its_own_with_its_own_end(pair):
     pair.play("type node1 kc-standby on", 90, "unplug node1 production", 15)

@@ -165,6 +165,7 @@ def test_power_cut_neither_ends_a_manual_standby_nor_powers_on_a_node_switched_o
     story(0, steps)
 
 
+@pytest.mark.hours
 def test_upsd_that_answers_only_at_times_delays_the_boot_after_a_forced_shutdown_for_a_limited_time() -> None:
     def steps(world: PoweredWorld) -> None:
         node1 = world.node("node1")

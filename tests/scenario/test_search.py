@@ -14,7 +14,7 @@ def test_search_whose_process_crashes_does_not_pass(monkeypatch):
         search.parallel(argparse.Namespace(processes=1, seed=1, sites=0), lambda _: True)
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_run_ends_if_a_disk_resumes_with_two_open_writes():
     """The older write must not become a successor of the newer one, or the history has a cycle."""
     steps = [(0, "reboot node1"), (1.6, "hang disk node2"), (47.7, "wake disk node2"),

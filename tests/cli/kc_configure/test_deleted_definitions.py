@@ -9,6 +9,7 @@ from tests.cli.configure_pair import ConfigurePair, set_outcome
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.hours
 def test_deleted_definition_is_reported_with_the_command_that_restores_it(pair: ConfigurePair) -> None:
     """The guest would get no second copy on a new disk. web2 never had a definition."""
     pair.call("kc-configure")

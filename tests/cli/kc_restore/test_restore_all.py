@@ -248,6 +248,7 @@ def test_warning_about_backups_that_the_new_pair_does_not_keep_comes_once(tmp_pa
     assert done.stderr.count("does not keep 1 of the 2") == done.stdout.count("does not keep") == 1
 
 
+@pytest.mark.hours
 @pytest.mark.parametrize("earlier", ["store", "second"])
 def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path, earlier: str) -> None:
     """A save reaches one store later than the other."""

@@ -66,6 +66,7 @@ def disks(pair: Machines, name: str) -> dict[int, str]:
     return {number: pair.read(name, number) for number in pair.node1.up[name]}
 
 
+@pytest.mark.hours
 def test_guest_without_its_middle_disk_is_listed_backed_up_and_restored(pair: Machines) -> None:
     [earlier] = json.loads(run(pair, "kc-restore --json"))["backups"]
     assert "type on node1 and node2: lvremove /dev/vg0/mail.1" in remove_by_the_page(pair)

@@ -60,7 +60,7 @@ def test_first_fence_commands_without_a_timeout_are_refused_with_both_consequenc
     assert all(words in output for words in CONSEQUENCES) and PASSED not in output, output
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize(("program", "files", "variables"), [
     (DEBIAN_12, ("", ""), {**FENCE, "kisscluster_fence_timeout": 0}),
     (DEBIAN_13, ("", FENCED), FENCE),

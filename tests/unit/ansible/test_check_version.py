@@ -128,7 +128,7 @@ def test_upgrade_of_one_node_is_refused_if_its_peer_is_older(
     assert_ends_with_refusal(output, "node2 has KISScluster 0.9")
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize("entry", ["check", "network", "main"])
 def test_new_machine_does_not_join_a_running_older_peer(tmp_path: Path, entry: str) -> None:
     task = {"import_role": {"name": "kisscluster.pair.kisscluster", "tasks_from": entry}}

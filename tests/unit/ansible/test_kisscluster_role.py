@@ -206,7 +206,7 @@ LVM_PLAY = """\
 """
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize(("size", "status"), [(512, 0), (4096, 2)])
 def test_installation_refuses_nodes_whose_disks_have_different_sector_sizes(
         tmp_path: Path, size: int, status: int) -> None:

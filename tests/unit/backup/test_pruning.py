@@ -52,7 +52,7 @@ def site(node1: FilesNode) -> Iterator[Site]:
         yield made
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize(("keep", "periods", "most"), [(2, (), 4), (14, (), 22), (7, ("8 weeks", "12 months"), 48)])
 def test_two_years_with_missed_nights_and_backups_by_hand_give_no_warning_and_no_growth(
         site: Site, keep: int, periods: tuple[str, ...], most: int) -> None:

@@ -37,7 +37,7 @@ def lengths(chance: random.Random, whole: int) -> Iterator[int]:
         yield from (chance.randrange(whole), near - 1, whole - near)
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize("sample", SAMPLES)
 def test_truncated_image_is_refused_unless_its_copy_still_equals_the_whole_disk(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)

@@ -12,7 +12,7 @@ from tests.cli.situations import call_and_node
 from tests.unit.backup.nightly.month import GB, Month
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_first_and_last_block_of_a_huge_guest_are_reported_within_a_month_and_each_at_once(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     month = Month(node, monkeypatch, {"web1": 1500 * GB}, backup_hours=3)
@@ -25,7 +25,7 @@ def test_first_and_last_block_of_a_huge_guest_are_reported_within_a_month_and_ea
         assert when - month.visits("web1", sector)[0] < 2 * HOUR
 
 
-@pytest.mark.long
+@pytest.mark.hours
 @pytest.mark.parametrize(("backup_hours", "days"), [(3, 31), pytest.param(6, 35, marks=pytest.mark.rare)])
 def test_every_block_of_2_tb_is_compared_about_once_a_month_between_two_daily_backups(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, backup_hours: int, days: int) -> None:

@@ -53,6 +53,19 @@ def test_start_is_queued_at_once_after_the_deadtime_although_commands_start_slow
     assert silent <= decided <= queued < silent + 0.1
 
 
+def test_maintenance_that_is_typed_while_the_commands_wait_for_the_deadtime_prevents_the_failover():
+    steps = [(3, DEATH), (5.2, "type node2 kc-maintenance on")]
+    def play():
+        for time, line in steps:
+            world.run(time - world.now)
+            assert world.machines["node2"].run.has("heartbeat/early") == (line != DEATH)
+            faults.do(world, parse_step(line))
+        world.run(3)
+        return [text for _, _, text in world.lines if "kc-failover: start web1" in text]
+    world = pair(0.0)
+    assert apart(play) == []
+
+
 def few_and_many(few, many):
     return [pytest.param(few, marks=pytest.mark.long), pytest.param(many, marks=pytest.mark.rare)]
 

@@ -64,7 +64,7 @@ class Run:
     # The decision, and kc-failover's work
     WAKE = RunFolder("wake").by("cli daemon DRBD")
     HEARTBEAT = RunFolder("heartbeat").by("state")  # kc-heartbeat's wake-up files, and the targets of ALIVE and LINKS
-    EARLY = RunFile("heartbeat/early").by("daemon")  # the peer is about to count as silent; see act/head_start.py
+    EARLY = RunFile("heartbeat/early").by("daemon exchange_facts")  # the peer is about to count as silent
     LAST_RUN = RunFolder("last").by("wakeups")  # by command, the uptime of its last run; kc-status reports an old one
     DECISION = RunFile("decision").by("votes")
     LOCAL = RunFolder("local").by("flags votes failure_record")  # see Flags
@@ -242,6 +242,7 @@ class Lock:
     NOTIFY = RunFile("lock/notify")  # kc-notify
     POWER = RunFile("lock/power")  # kc-power
     QUORUM = RunFile("lock/quorum")  # kc-quorum, and each change of a flag
+    EARLY = RunFile("lock/quorum:early")  # kc-quorum has started early, and has not ended
     HOUSEKEEPING = RunFile("lock/housekeeping")  # kc-housekeeping
     PROVING = RunFile("proving")  # a boot test
     REHEARSING = RunFile("rehearsing")  # kc-rehearse

@@ -3,10 +3,12 @@
 They read their facts only afterwards, so no decision depends on this.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
+from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.arguments import is_typed
 
@@ -26,13 +28,19 @@ def _wait_while(holds: Callable[[], object], seconds: float) -> None:
         clock.sleep(POLL)
 
 
-def await_facts(call: Call) -> None:
-    """For kc-quorum, which holds its lock meanwhile."""
-    _wait_while(lambda: _is_early(call), LONGEST)
+@contextmanager
+def after_waiting(call: Call) -> Iterator[None]:
+    """For all of kc-quorum's work. Its usual lock must stay free meanwhile, so that a person can set a flag."""
+    with ExitStack() as stack:
+        if _is_early(call):
+            with suppress(OSError, Failure):
+                stack.enter_context(call.locked(Lock.EARLY, QUORUM_LIMIT))
+                _wait_while(lambda: _is_early(call), LONGEST)
+        yield
 
 
 def await_quorum(call: Call) -> None:
     """For kc-failover: let a kc-quorum that waits end first. Without one, this returns at once."""
     if _is_early(call):
-        _wait_while(lambda: _is_early(call) and call.run.locked(Lock.QUORUM), LONGEST)
-        _wait_while(lambda: call.run.locked(Lock.QUORUM), QUORUM_LIMIT)
+        _wait_while(lambda: _is_early(call) and call.run.locked(Lock.EARLY), LONGEST)
+        _wait_while(lambda: call.run.locked(Lock.EARLY), QUORUM_LIMIT)

@@ -6,7 +6,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act.decision_report import report_decision
-from kisscluster.cluster.act.head_start import await_facts
+from kisscluster.cluster.act.head_start import after_waiting
 from kisscluster.cluster.act.votes import publish_decision
 from kisscluster.cluster.act.wakeups import consume_wakeup, expect_runs, note_run
 from kisscluster.cluster.arguments import is_typed, load_node, unit_option
@@ -43,8 +43,7 @@ def work(call: Call) -> int:
         from kisscluster.cluster.migration.weighing import take_samples
 
         return take_samples(call, load_node(call))
-    with call.locked(Lock.QUORUM):
-        await_facts(call)
+    with after_waiting(call), call.locked(Lock.QUORUM):
         is_asked = consume_wakeup(call, "quorum") or is_typed(call)
         expect_runs(call)
         decision = publish_decision(call, load_node(call))

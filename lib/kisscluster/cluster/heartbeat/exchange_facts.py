@@ -61,7 +61,7 @@ class FactExchange:
         self.failed = 0
         self.published = True  # could `alive` be written?
         in_folders = [*run.below(Run.DRBD), *run.below(Run.HUNG), *run.below(Run.PEER)]
-        for name in [Run.LINKS, Run.NO_RESET, Run.SLOW, Run.GAPS, *in_folders]:
+        for name in [Run.LINKS, Run.NO_RESET, Run.SLOW, Run.GAPS, Run.EARLY, *in_folders]:
             run.remove(name)  # stale from the previous run; even/ and yields/ remain valid
 
     def cards(self) -> dict[str, Card]:

@@ -6,10 +6,15 @@ from contextlib import ExitStack
 import pytest
 
 from kisscluster.base import clock
-from kisscluster.cluster.act.head_start import LONGEST, QUORUM_LIMIT, await_facts, await_quorum
+from kisscluster.cluster.act.head_start import LONGEST, QUORUM_LIMIT, after_waiting, await_quorum
 from tests.unit.files_node import FilesNode
 
 EARLY = "heartbeat/early"
+
+
+def await_facts(call):
+    with after_waiting(call):
+        pass
 
 
 class Waits:
@@ -48,7 +53,7 @@ def test_quorum_waits_until_the_heartbeat_removes_its_file(waits):
 def test_file_that_a_dead_heartbeat_has_left_delays_nothing(waits, monkeypatch):
     monkeypatch.delattr(waits.node.run, "age")
     waits.node.make_old(EARLY, LONGEST)
-    with waits.node.run.lock("lock/quorum"):
+    with waits.node.run.lock("lock/quorum:early"):
         assert waits.seconds(await_facts) == 0 and waits.seconds(await_quorum) == 0
 
 
@@ -61,11 +66,16 @@ def test_command_of_a_person_does_not_wait(waits, name, value):
 def test_failover_follows_the_quorum_and_does_not_wait_without_one(waits):
     assert waits.seconds(await_quorum) == 0
     with ExitStack() as quorum:
-        quorum.enter_context(waits.node.run.lock("lock/quorum"))
+        quorum.enter_context(waits.node.run.lock("lock/quorum:early"))
         assert waits.seconds(await_quorum, {0.7: lambda: waits.node.run.remove(EARLY), 0.8: quorum.close}) == 0.8
 
 
-def test_hung_quorum_delays_the_failover_by_half_a_second_and_any_other_run_not_at_all(waits):
+def test_quorum_that_has_hung_before_delays_nothing(waits):
     with waits.node.run.lock("lock/quorum"):
+        assert waits.seconds(await_quorum) == 0
+
+
+def test_quorum_that_hangs_after_its_wait_delays_only_that_failover_and_by_half_a_second(waits):
+    with waits.node.run.lock("lock/quorum:early"):
         assert waits.seconds(await_quorum, {0.7: lambda: waits.node.run.remove(EARLY)}) == 0.7 + QUORUM_LIMIT
         assert waits.seconds(await_quorum) == 0

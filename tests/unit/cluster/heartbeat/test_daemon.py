@@ -118,6 +118,18 @@ def test_early_commands_continue_when_the_peer_is_heard_or_its_disk_fails_or_no_
     assert not pair.run.has(EARLY)
 
 
+def test_peer_with_a_long_interval_starts_no_command_by_three_lost_heartbeats(pair: DaemonWithPeer) -> None:
+    pair.peer_facts["local/interval"] = "0.75"
+    pair.step(RECENT + 12)
+    pair.peer_sends = False
+    assert pair.step(2.5) == set()
+
+
+def test_new_daemon_removes_the_file_for_an_early_start(tmp_path: Path, pair: DaemonWithPeer) -> None:
+    pair.run.flag(EARLY)
+    assert not DaemonWithPeer(tmp_path).run.has(EARLY)
+
+
 @pytest.mark.parametrize("file", ["wake/failover", "heartbeat/failover"])
 def test_run_that_is_due_already_is_not_held_for_the_peers_silence(pair: DaemonWithPeer, file: str) -> None:
     pair.peer_sends = False

@@ -51,6 +51,8 @@ def test_vm_start_names_the_split_brain_of_a_guest_of_the_peer_at_once(node: Fak
     put(node.lib / "split-brain/web2", "")
     done = node.call("kc-vm-start", "--timeout", "5", "web2")
     assert done.returncode == 75 and "web2: it waits until you choose a copy: kc-resolve web2" in done.stderr
+    node.facts({"peer/local/off/web2": ""})  # only the peer can clear that
+    assert "ssh -t node2 kc-vm-start" in node.call("kc-vm-start", "web2").stderr
     node.facts({"peer/local/running/web2": ""})
     assert node.call("kc-vm-start", "web2").stdout == "vm=web2 running=node2\n"
 

@@ -78,9 +78,6 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool)
         if peer.running:
             if call.dry or came_up_on_peer(call, local, vm, end - clock.monotonic()):
                 break
-        elif facts.split_brain and awaits_choice(node, facts):
-            call.error(f"{vm.name}: {UNCHOSEN}: kc-resolve {vm.name}")
-            return Exit.AGAIN
         elif peer.failed or peer.off:
             there = local.config.peer.name
             ended = f"{vm.name} ended on {there}; to start it, type: "
@@ -88,6 +85,9 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool)
                 raise PeerCanDoIt(local, ended + call.typed_on(there))
             call.error(f"{ended}ssh -t {there} kc-vm-start {vm.name}")
             return Exit.NO
+        elif facts.split_brain and awaits_choice(node, facts):
+            call.error(f"{vm.name}: {UNCHOSEN}: kc-resolve {vm.name}")
+            return Exit.AGAIN
         if call.dry:
             break
         if clock.monotonic() > end:

@@ -62,7 +62,8 @@ def test_command_without_a_password_is_not_named(doctor: DoctorNode, command: st
     ("""-object '{"qom-type":"secret","id":"s","data":"Xk29"}'""", True),
     ("""-blockdev '{"driver": "iscsi", "password": "Xk29"}'""", True), ("-drive file=iscsi://kc%Xk29@nas/a/1", True),
     ("""-object '{"qom-type":"secret","id":"s","data":"***"}'""", False), ("-drive file=iscsi://kc%***@nas/a/1", False),
-    ("""-blockdev '{"driver":"iscsi","password-secret":"s"}'""", False)])
+    ("""-blockdev '{"driver":"iscsi","password-secret":"s"}'""", False),
+    ("""curl -d '{"data": "alarm", "password": "%s"}' chat""", False)])
 def test_password_in_qemus_json_or_in_an_iscsi_address_is_named(doctor: DoctorNode, extra: str, is_named: bool) -> None:
     (doctor.etc / "kisscluster.conf.bak").write_text(f"extra = {extra}\n")
     assert named(doctor) == (["kisscluster.conf.bak, line 1"] if is_named else [])

@@ -24,7 +24,7 @@ PASSWORDS = (
     ("", rf"(?i)(?:pass(?:word|wd|phrase)|(?<![a-z])(?:pass|pwd?)|token|(?<!-)secret|api_?key)={LITERAL}"),
     ("", r"--(?:password|community)[ =]|\bsshpass +-p"),
     ("", r"""\bsecret,\S*\bdata=(?!\*\*\*)"""),
-    ("", rf"""(?i)(?:pass(?:word|wd|phrase)|token|(?<!-)secret|"data)\\?"\s*:\s*(?=\\?"){LITERAL}"""),  # in JSON
+    (r"qom-type|-blockdev", rf"""(?i)(?:passw(?:or)?d|(?<!-)secret|"data)\\?"\s*:\s*(?=\\?"){LITERAL}"""),
     ("", r"iscsi://[^%/@\s]*%(?!\*\*\*@)[^@\s]{1,255}@"),
     (r"\bipmitool\b", r"""(?<!grep)(?<!show)[\s"']-P"""),
     (r"\bipmipower\b|\bfence_(?!timeout)", r"""(?<!mkdir)(?<!ssh)[\s"']-p"""),

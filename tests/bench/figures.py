@@ -44,8 +44,8 @@ COMMANDS = {
 }
 COMMAND_MS, STATUS_MS, DOCTOR_SECONDS = 100, 130, 1.3
 INSTRUCTIONS = {  # millions, by Python's version
-    (3, 11): {"kc-quorum": 128, "kc-failover": 145, "kc-promote": 140, "kc-fence-peer": 137, "kc-vm-start": 150},
-    (3, 13): {"kc-quorum": 135, "kc-failover": 154, "kc-promote": 149, "kc-fence-peer": 141, "kc-vm-start": 159},
+    (3, 11): {"kc-quorum": 128, "kc-failover": 145, "kc-promote": 140, "kc-fence-peer": 137, "kc-vm-start": 148},
+    (3, 13): {"kc-quorum": 135, "kc-failover": 154, "kc-promote": 149, "kc-fence-peer": 141, "kc-vm-start": 157},
 }
 MORE_INSTRUCTIONS = 1.03  # times those; one module such as subprocess would add more
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first

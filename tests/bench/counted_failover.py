@@ -20,6 +20,7 @@ from tests.lab.pair import NODES, VMS
 
 HOME, SURVIVOR = NODES
 REST = 5.0  # seconds; a node that has just started its guests has more to do than one that idles
+PHASES = (0.0, 1 / 6, 2 / 6)  # seconds more: the power would otherwise always fail at about one moment of an interval
 OUR_HANDLERS = re.compile(r"(?s)  handlers {.*?\n  }\n|fencing resource-and-stonith;")
 PROPERTIES = "property stonith-enabled=false no-quorum-policy=ignore\n"
 GUEST = """\
@@ -44,12 +45,11 @@ class Failover(NamedTuple):
 
     def __str__(self) -> str:
         programs = ", ".join(f"{name} {seconds:.2f}" for name, seconds in self.profile.most_common(14))
-        return f"first {self.first:.1f} s, last {self.last:.1f} s; processor seconds: {programs}"
+        return f"first {self.first:.2f} s, last {self.last:.2f} s; processor seconds: {programs}"
 
 
 def start_kisscluster(pair: CountedPair) -> None:
     setup.write_config(pair, {vm: backing_disk(vm) for vm in VMS}, pair.guests, volumes=pair.volumes, settle=2)
-    virtual.skip_rehearsals(pair)
     for node in NODES:
         pair.write(node, drbd_common.PATH, drbd_common.with_secret("secret-of-the-laboratory"))
     virtual.mirror(pair)
@@ -57,6 +57,7 @@ def start_kisscluster(pair: CountedPair) -> None:
     even = [f"/run/kisscluster/even/{vm}" for vm in VMS]
     await_guests(pair)
     pair.until(SURVIVOR, lambda: len(pair.files(SURVIVOR, even) or ()) == len(even), "the survivor may take over")
+    pair.until(SURVIVOR, lambda: pair.files(SURVIVOR, ["/run/kisscluster/rehearsed"]), "the survivor has rehearsed")
 
 
 def start_pacemaker(pair: CountedPair) -> None:
@@ -78,8 +79,8 @@ def await_guests(pair: CountedPair) -> None:
     pair.until(HOME, lambda: all(pair.dots(vm).after(0, HOME) for vm in VMS), "all guests write at home")
 
 
-def power_loss(pair: CountedPair) -> Failover:
-    pair.run(SURVIVOR, f"sleep {REST}", LATE)
+def power_loss(pair: CountedPair, phase: float) -> Failover:
+    pair.run(SURVIVOR, f"sleep {REST + phase:.3f}", LATE)
     before = process_accounting.begin(pair, SURVIVOR)
     began, moment = pair.now(SURVIVOR), time.monotonic()
     pair.power_off(HOME)
@@ -92,16 +93,17 @@ def power_loss(pair: CountedPair) -> Failover:
     return Failover(first - began, last - began, process_accounting.seconds(pair, SURVIVOR) - before)
 
 
-def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[CountedPair], None]) -> Failover:
+def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[CountedPair], None],
+             phase: float = 0.0) -> Failover:
     with crowded(count), closing(new_pair()) as pair:
         pair.make_volumes()
         start(pair)
-        return power_loss(pair)
+        return power_loss(pair, phase)
 
 
-def ours(count: int) -> Failover:
+def ours(count: int, phase: float) -> Failover:
     """`count` guests, all at home on the node that loses power."""
-    return _measure(count, lambda: CountedPair(package.deb()), start_kisscluster)
+    return _measure(count, lambda: CountedPair(package.deb()), start_kisscluster, phase)
 
 
 def theirs(count: int) -> Failover:

@@ -56,7 +56,7 @@ PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss
              pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, pacemaker_comparison.PAUSE: 0.5}
 SPREAD, PAUSE_SPREAD = 1.4, 0.5  # seconds by which single runs may differ
 COUNTED = {1: 4.3, 10: 16.2}  # its second table: guests, and seconds until the last is back
-COUNTED_SPREAD = 0.5  # seconds; the power fails at any moment between two heartbeats
+COUNTED_SPREAD = {1: 0.2, 10: 0.5}  # seconds; in a single run, the power fails at any moment between two heartbeats
 RESIDENT = 30  # MiB of the daemons
 IDLE_CROWD = 3.5  # percent of one processor, with ten guests and systemd's work
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
@@ -253,9 +253,11 @@ def pauses() -> Iterator[Figure]:
 
 def counted(count: int) -> Iterator[Figure]:
     """A power loss on the kernel's DRBD, until the last guest is back. A busy node's clock counts instructions."""
-    ours, theirs = counted_failover.ours(count), counted_failover.theirs(count)
-    remark = f"{ours.last / theirs.last:.2f} times Pacemaker\n KISScluster: {ours}\n   Pacemaker: {theirs}"
-    yield Figure(f"counted clock, power loss, guest {count}", ours.last, COUNTED[count] + COUNTED_SPREAD, "s", remark)
+    phases = counted_failover.PHASES if count == 1 else (0.0,)
+    runs, theirs = [counted_failover.ours(count, phase) for phase in phases], counted_failover.theirs(count)
+    ours, lines = sum(run.last for run in runs) / len(runs), "".join(f"\n KISScluster: {run}" for run in runs)
+    remark = f"{ours / theirs.last:.2f} times Pacemaker{lines}\n   Pacemaker: {theirs}"
+    yield Figure(f"counted clock, power loss, guest {count}", ours, COUNTED[count] + COUNTED_SPREAD[count], "s", remark)
 
 
 def resyncs() -> Iterator[Figure]:

@@ -68,7 +68,7 @@ def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_bec
     ("counted", 4.5, 0), ("counted", 5.1, 1), ("counted-ten", 16, 0), ("counted-ten", 18, 1)])
 def test_counted_failover_fails_if_our_last_guest_is_later_than_published(
         monkeypatch: pytest.MonkeyPatch, part: str, ours: float, status: int) -> None:
-    monkeypatch.setattr(counted_failover, "ours", lambda count: Failover(3, ours, Counter()))
+    monkeypatch.setattr(counted_failover, "ours", lambda count, phase: Failover(3, ours, Counter()))
     monkeypatch.setattr(counted_failover, "theirs", lambda count: Failover(4, 10, Counter()))
     monkeypatch.setattr("sys.argv", ["bench", part])
     assert figures.main() == status

@@ -20,7 +20,7 @@ from tests.lab.pair import NODES, VMS
 
 HOME, SURVIVOR = NODES
 REST = 5.0  # seconds; a node that has just started its guests has more to do than one that idles
-PHASES = (0.0, 1 / 6, 2 / 6)  # seconds more: the power would otherwise always fail at about one moment of an interval
+PHASES = (0.0, 1 / 6, 2 / 6)  # seconds more, so that the power does not always fail at one moment of an interval
 OUR_HANDLERS = re.compile(r"(?s)  handlers {.*?\n  }\n|fencing resource-and-stonith;")
 PROPERTIES = "property stonith-enabled=false no-quorum-policy=ignore\n"
 GUEST = """\
@@ -35,7 +35,6 @@ order after-{vm} Mandatory: disks-{vm}:promote {vm}:start
 location home-{vm} disks-{vm} role=Promoted 50: {home}
 """
 
-
 class Failover(NamedTuple):
     """Seconds from the power loss to the first write on the survivor: of the first guest, and of the last."""
 
@@ -47,7 +46,6 @@ class Failover(NamedTuple):
         programs = ", ".join(f"{name} {seconds:.2f}" for name, seconds in self.profile.most_common(14))
         return f"first {self.first:.2f} s, last {self.last:.2f} s; processor seconds: {programs}"
 
-
 def start_kisscluster(pair: CountedPair) -> None:
     setup.write_config(pair, {vm: backing_disk(vm) for vm in VMS}, pair.guests, volumes=pair.volumes, settle=2)
     for node in NODES:
@@ -58,7 +56,6 @@ def start_kisscluster(pair: CountedPair) -> None:
     await_guests(pair)
     pair.until(SURVIVOR, lambda: len(pair.files(SURVIVOR, even) or ()) == len(even), "the survivor may take over")
     pair.until(SURVIVOR, lambda: pair.files(SURVIVOR, ["/run/kisscluster/rehearsed"]), "the survivor has rehearsed")
-
 
 def start_pacemaker(pair: CountedPair) -> None:
     for node in NODES:
@@ -74,10 +71,8 @@ def start_pacemaker(pair: CountedPair) -> None:
     await_guests(pair)
     pair.run(HOME, "crm_resource --wait", LATE)
 
-
 def await_guests(pair: CountedPair) -> None:
     pair.until(HOME, lambda: all(pair.dots(vm).after(0, HOME) for vm in VMS), "all guests write at home")
-
 
 def power_loss(pair: CountedPair, phase: float) -> Failover:
     pair.run(SURVIVOR, f"sleep {REST + phase:.3f}", LATE)
@@ -92,7 +87,6 @@ def power_loss(pair: CountedPair, phase: float) -> Failover:
     last = pair.until(SURVIVOR, lambda: all(are_back()), "all guests are back")
     return Failover(first - began, last - began, process_accounting.seconds(pair, SURVIVOR) - before)
 
-
 def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[CountedPair], None],
              phase: float = 0.0) -> Failover:
     with crowded(count), closing(new_pair()) as pair:
@@ -100,11 +94,9 @@ def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[C
         start(pair)
         return power_loss(pair, phase)
 
-
 def ours(count: int, phase: float) -> Failover:
     """`count` guests, all at home on the node that loses power."""
     return _measure(count, lambda: CountedPair(package.deb()), start_kisscluster, phase)
-
 
 def theirs(count: int) -> Failover:
     return _measure(count, lambda: CountedPair(None, pacemaker_comparison.PACKAGES), start_pacemaker)

@@ -55,7 +55,7 @@ IDLE_LIMITS = {2: 3.0, 500: 13.0}  # guests, and percent of one processor
 PUBLISHED = {"power loss": 4.1, "power loss, gap in the pings": 6.8, "power loss, stall": 6.9, "hang": 4.0,
              pacemaker_comparison.TEN_GUESTS: 6.4, pacemaker_comparison.LAN_LOST: 5.6, pacemaker_comparison.PAUSE: 0.5}
 SPREAD, PAUSE_SPREAD = 1.4, 0.5  # seconds by which single runs may differ
-COUNTED = {1: 3.8, 10: 16.2}  # its second table: guests, and seconds until the last is back
+COUNTED = {1: 3.8, 10: 15.4}  # its second table: guests, and seconds until the last is back
 COUNTED_SPREAD = {1: 0.2, 10: 0.5}  # seconds; in a single run, the power fails at any moment between two heartbeats
 RESIDENT = 30  # MiB of the daemons
 IDLE_CROWD = 3.5  # percent of one processor, with ten guests and systemd's work

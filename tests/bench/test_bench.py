@@ -60,7 +60,7 @@ def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_bec
     assert capsys.readouterr().out.endswith(f"; Pacemaker {theirs:.2f} s\n")
 
 @pytest.mark.parametrize(("part", "ours", "status"), [
-    ("counted", 3.9, 0), ("counted", 4.2, 1), ("counted-ten", 16, 0), ("counted-ten", 18, 1)])
+    ("counted", 3.9, 0), ("counted", 4.2, 1), ("counted-ten", 15.6, 0), ("counted-ten", 16.2, 1)])
 def test_counted_failover_fails_if_our_last_guest_is_later_than_published(
         monkeypatch: pytest.MonkeyPatch, part: str, ours: float, status: int) -> None:
     monkeypatch.setattr(counted_failover, "ours", lambda count, phase: Failover(3, ours, Counter()))

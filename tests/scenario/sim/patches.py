@@ -99,8 +99,15 @@ class Qmp:
     def __init__(self, _: str, name: str, timeout: float) -> None:
         guest = here().guests.get(name)
         self.guest: Guest | None = guest
-        if guest is None or guest.stopped or (guest.status == "finish-migrate" and guest.asleep):
-            here().clock.sleep(timeout if guest else 0.0)
+        end = here().boottime() + timeout
+
+        def awaits_write() -> bool:
+            return guest is not None and guest.status == "finish-migrate" and guest.asleep
+
+        while awaits_write() and here().boottime() < end:  # it answers as soon as that has ended
+            here().clock.sleep(0.01)
+        if guest is None or guest.stopped or awaits_write():
+            here().clock.sleep(end - here().boottime() if guest else 0.0)
             raise Failure(Exit.UNAVAILABLE, f"/run/kisscluster/vm/{name}/qmp: QEMU does not answer")
 
     def __enter__(self) -> Qmp:

@@ -35,6 +35,7 @@ order after-{vm} Mandatory: disks-{vm}:promote {vm}:start
 location home-{vm} disks-{vm} role=Promoted 50: {home}
 """
 
+
 class Failover(NamedTuple):
     """Seconds from the power loss to the first write on the survivor: of the first guest, and of the last."""
 
@@ -46,6 +47,7 @@ class Failover(NamedTuple):
         programs = ", ".join(f"{name} {seconds:.2f}" for name, seconds in self.profile.most_common(14))
         return f"first {self.first:.2f} s, last {self.last:.2f} s; processor seconds: {programs}"
 
+
 def start_kisscluster(pair: CountedPair) -> None:
     setup.write_config(pair, {vm: backing_disk(vm) for vm in VMS}, pair.guests, volumes=pair.volumes, settle=2)
     for node in NODES:
@@ -56,6 +58,7 @@ def start_kisscluster(pair: CountedPair) -> None:
     await_guests(pair)
     pair.until(SURVIVOR, lambda: len(pair.files(SURVIVOR, even) or ()) == len(even), "the survivor may take over")
     pair.until(SURVIVOR, lambda: pair.files(SURVIVOR, ["/run/kisscluster/rehearsed"]), "the survivor has rehearsed")
+
 
 def start_pacemaker(pair: CountedPair) -> None:
     for node in NODES:
@@ -71,8 +74,10 @@ def start_pacemaker(pair: CountedPair) -> None:
     await_guests(pair)
     pair.run(HOME, "crm_resource --wait", LATE)
 
+
 def await_guests(pair: CountedPair) -> None:
     pair.until(HOME, lambda: all(pair.dots(vm).after(0, HOME) for vm in VMS), "all guests write at home")
+
 
 def power_loss(pair: CountedPair, phase: float) -> Failover:
     pair.run(SURVIVOR, f"sleep {REST + phase:.3f}", LATE)
@@ -87,6 +92,7 @@ def power_loss(pair: CountedPair, phase: float) -> Failover:
     last = pair.until(SURVIVOR, lambda: all(are_back()), "all guests are back")
     return Failover(first - began, last - began, process_accounting.seconds(pair, SURVIVOR) - before)
 
+
 def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[CountedPair], None],
              phase: float = 0.0) -> Failover:
     with crowded(count), closing(new_pair()) as pair:
@@ -94,9 +100,11 @@ def _measure(count: int, new_pair: Callable[[], CountedPair], start: Callable[[C
         start(pair)
         return power_loss(pair, phase)
 
+
 def ours(count: int, phase: float) -> Failover:
     """`count` guests, all at home on the node that loses power."""
     return _measure(count, lambda: CountedPair(package.deb()), start_kisscluster, phase)
+
 
 def theirs(count: int) -> Failover:
     return _measure(count, lambda: CountedPair(None, pacemaker_comparison.PACKAGES), start_pacemaker)

@@ -61,6 +61,7 @@ RESIDENT = 30  # MiB of the daemons
 IDLE_CROWD = 3.5  # percent of one processor, with ten guests and systemd's work
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
+
 def slow() -> float:
     """How many times slower this machine is now than the one on which the limits were set; at least 1."""
     before, calls = os.times(), 10
@@ -70,12 +71,14 @@ def slow() -> float:
     spent = after.children_user + after.children_system - before.children_user - before.children_system
     return max(1.0, spent / calls / PYTHON_START)
 
+
 class Figure(NamedTuple):
     name: str
     measured: float
     limit: float
     unit: str
     remark: str = ""
+
 
 def commands() -> Iterator[Figure]:
     """Wall time of whole processes; the median, because these machines are noisy."""
@@ -86,15 +89,18 @@ def commands() -> Iterator[Figure]:
             limit = STATUS_MS if name == "kc-status" else COMMAND_MS
             yield Figure(name, took * 1000, limit * slower, "ms")
 
+
 def instructions() -> Iterator[Figure]:
     """The five commands of a failover. An unknown Python gets the limits of the newest known one."""
     known = INSTRUCTIONS.get(sys.version_info[:2], INSTRUCTIONS[max(INSTRUCTIONS)])
     for name, millions in command_instructions.millions():
         yield Figure(f"{name}, instructions", millions, known[name] * MORE_INSTRUCTIONS, "million")
 
+
 def work() -> Iterator[Figure]:
     """kc-doctor with the largest supported number of guests."""
     yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), DOCTOR_SECONDS * slow(), "s")
+
 
 def one_guest() -> Iterator[Figure]:
     """kc-list for one of the largest supported number of guests, beside the same for one of two."""
@@ -102,12 +108,14 @@ def one_guest() -> Iterator[Figure]:
         remark = f"{many * 1000:.0f} ms, and {few * 1000:.0f} ms with two"
         yield Figure(f"kc-list VM, {GUESTS} guests, {what}", many / few, 2, "times", remark)
 
+
 def _wall(node: FakeNode, name: str, arguments: list[str]) -> float:
     node.beat()
     start = time.perf_counter()
     subprocess.run(node.argv(name, *arguments), env=node.environment(), stdin=subprocess.DEVNULL,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     return time.perf_counter() - start
+
 
 def heartbeat() -> Iterator[Figure]:
     """Two daemons that hear each other, at the default interval."""
@@ -131,9 +139,11 @@ def heartbeat() -> Iterator[Figure]:
             hearts.close()
             net.close()
 
+
 def _resident(pid: int) -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("VmRSS")) * 1024 / 1e6
+
 
 def idle_nodes() -> Iterator[Figure]:
     """All of KISScluster's programs on an idle node, with two guests and with the most that are supported."""
@@ -142,6 +152,7 @@ def idle_nodes() -> Iterator[Figure]:
         with_ups = shares.pop("kc-power")  # its timer starts only with NUT
         remark = f"a UPS adds {with_ups * 100:.2f} %"
         yield Figure(f"idle node, {count} guests, processor", sum(shares.values()) * 100, limit * slow(), "%", remark)
+
 
 def idle_beside_release() -> Iterator[Figure]:
     """An idle node with twenty guests, with systemd's work, beside the last release."""
@@ -152,6 +163,7 @@ def idle_beside_release() -> Iterator[Figure]:
     now, before = shares
     remark = f"{now:.2f} %, and {before:.2f} % with the last release"
     yield Figure("idle container, 20 guests", now / before, 1.2, "times", remark)
+
 
 def containers() -> Iterator[Figure]:
     """Power loss to the guest's first dot on the survivor, native speed, a stand-in for DRBD."""
@@ -164,11 +176,13 @@ def containers() -> Iterator[Figure]:
     finally:
         pair.close()
 
+
 def crowds() -> Iterator[Figure]:
     """Power loss of the home of 1, 10 and 30 guests, to the first dot of the last of them on the survivor."""
     for count in GUEST_COUNTS:
         limit = DEADTIME + slow() * (1.5 + (count - 1) * SECONDS_PER_GUEST / len(os.sched_getaffinity(0)))
         yield Figure(f"container pair, power loss, {count} guests", crowd_failover_seconds(count), limit, "s")
+
 
 def guests() -> Iterator[Figure]:
     """The processor time of kc-status and of the rehearsals, with many guests."""
@@ -182,12 +196,14 @@ def guests() -> Iterator[Figure]:
         hourly = processor_seconds(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
         yield Figure(f"rehearsals of {count} guests, processor", hourly * 100, 1, "%")
 
+
 def configure() -> Iterator[Figure]:
     """What one changed `memory` takes of the processor of the node where kc-configure runs."""
     ping, few, many = configure_cost.measure()
     first, second = configure_cost.GUESTS
     yield Figure(f"kc-configure, {first} guests, processor", few / ping, 4, "pings", f"{few:.2f} s, ping {ping:.2f} s")
     yield Figure(f"kc-configure, {second} guests, processor", many / few, 1.5, f"times {first} guests", f"{many:.2f} s")
+
 
 def night() -> Iterator[Figure]:
     """How long a later night takes. It needs a quiet machine. The small disk shows what each backup costs to start."""
@@ -200,6 +216,7 @@ def night() -> Iterator[Figure]:
         remarks.append(f"{kind.copies} GiB: {ratios[-1]:.2f} times; {times}")
     yield Figure("restic, a later night, 4 GiB", ratios[0], 1.4, "times restic", "; ".join(remarks))
 
+
 def backups() -> Iterator[Figure]:
     """Nights in a restic repository, for a disk of 1 GiB."""
     found, nights = backup_cost.nights(), backup_cost.NIGHTS
@@ -211,6 +228,7 @@ def backups() -> Iterator[Figure]:
     remark = f"{found.backup.memory:.1f} and {large.memory:.1f} MiB; 10 GiB took {large.seconds:.1f} s"
     yield Figure("kc-backup, memory for 10 GiB", large.memory / found.backup.memory, 1.1, "times 1 GiB", remark)
 
+
 def migrations() -> Iterator[Figure]:
     """Beside QEMU with its defaults, in the same run."""
     limits = {migration_time.NARROW: 1 / 1.8, migration_time.WIDE: 1.1, migration_time.RANDOM: 1.1}
@@ -218,17 +236,20 @@ def migrations() -> Iterator[Figure]:
         remark = f"{ours:.1f} s, QEMU {theirs:.1f} s; {remark}"
         yield Figure(f"migration, {name}", ours / theirs, limits[name], "times QEMU", remark)
 
+
 def sample() -> Iterator[Figure]:
     """The sample of a guest's memory, from which a node predicts a migration's time."""
     seconds, predicted, speed = migration_time.sample()
     remark = f"it predicts {predicted:.0f} MiB; one processor compresses {speed:.0f} MiB/s"
     yield Figure("sample of a guest's memory, processor", seconds, 0.2 * slow(), "s", remark)
 
+
 def pauses() -> Iterator[Figure]:
     """The guest's pause in a migration, without huge pages."""
     small, large = (migration_time.pauses(size) for size in (128, 4096))
     remark = " and ".join(" ".join(f"{seconds:.2f}" for seconds in found) + " s" for found in (small, large))
     yield Figure("pause with 4 GiB in use", sum(large) / sum(small), 1.5, "times 128 MiB", remark)
+
 
 def counted(count: int) -> Iterator[Figure]:
     """A power loss on the kernel's DRBD, until the last guest is back. A busy node's clock counts instructions."""
@@ -237,6 +258,7 @@ def counted(count: int) -> Iterator[Figure]:
     ours, lines = sum(run.last for run in runs) / len(runs), "".join(f"\n KISScluster: {run}" for run in runs)
     remark = f"{ours / theirs.last:.2f} times Pacemaker{lines}\n   Pacemaker: {theirs}"
     yield Figure(f"counted clock, power loss, guest {count}", ours, COUNTED[count] + COUNTED_SPREAD[count], "s", remark)
+
 
 def resyncs() -> Iterator[Figure]:
     """The resync after a crash on the kernel's DRBD, beside that with the options of 0.4."""
@@ -248,6 +270,7 @@ def resyncs() -> Iterator[Figure]:
     for name, run, limit in (("time", new, 1 / 3), ("scattered changes", scattered, 1.1)):
         remark = f"{run.seconds:.1f} and {old.seconds:.1f} s; {run.mib:.1f} MiB"
         yield Figure(f"resync after a crash, {name}", run.seconds / old.seconds, limit, "times 0.4", remark)
+
 
 def latency() -> Iterator[Figure]:
     """What each job adds to a guest's median write, beside DRBD's defaults and the options of 0.7."""
@@ -263,9 +286,11 @@ def latency() -> Iterator[Figure]:
     used = columns["now"][guest_latency.FULL_RESYNC].speed / guest_latency.LINK
     yield Figure("a full resync leaves of the link", 100 * (1 - used), 15, "%")
 
+
 def full_resync() -> Iterator[Figure]:
     means = guest_latency.means_in_full_resync(drbd_common.on_ssds())
     yield Figure("a write in a full resync", statistics.mean(means), 60, "ms", " ".join(f"{ms:.0f}" for ms in means))
+
 
 def resync_speeds() -> Iterator[Figure]:
     """Beside the options of 0.7."""
@@ -274,6 +299,7 @@ def resync_speeds() -> Iterator[Figure]:
         (old,) = guest_latency.measure([case], guest_latency.OF_0_7)
         limit = 1.2 if case.job == "checksums" else 1.1  # 1.12 is the price of the short queue
         yield Figure(f"resync, {name}", old.speed / new.speed, limit, "times 0.7", f"{new}; 0.7: {old}")
+
 
 def others() -> Iterator[Figure]:
     """Beside Pacemaker. The limits guard our published figures, and do not depend on Pacemaker's."""
@@ -286,6 +312,7 @@ def others() -> Iterator[Figure]:
             limit = PUBLISHED[name] + (PAUSE_SPREAD if name == pacemaker_comparison.PAUSE else SPREAD) * slow()
         yield Figure(f"container pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
+
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "list": one_guest, "heartbeat": heartbeat, "idle": idle_nodes,
     "containers": containers, "guests": guests, "configure": configure, "night": night, "backups": backups,
@@ -294,6 +321,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "crowds": crowds, "instructions": instructions, "idle-container": idle_beside_release,
     "others": others, "counted": partial(counted, 1), "counted-ten": partial(counted, 10)}
 RELEASE = ("commands", "instructions", "others", "counted")  # these guard the README's figures for one guest
+
 
 def main() -> int:
     """Run the named parts, or those of a release. Exit with 1, and list them, if figures exceed their limits."""

@@ -15,6 +15,7 @@ from tests.bench.figures import Figure
 from tests.lab.pair import Dot
 from tests.lint.project import text
 
+
 def test_benchmark_prints_results_above_their_limit_again_at_the_end(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """After an hour, the earlier lines have scrolled away."""
@@ -29,12 +30,14 @@ def test_benchmark_prints_results_above_their_limit_again_at_the_end(
     assert figures.main() == 0
     assert not capsys.readouterr().err
 
+
 def test_benchmark_refuses_an_unknown_part_before_it_measures_anything(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(figures, "PARTS", {"quick": lambda: iter([Figure("1 guest", 4, 5, "s")])})
     monkeypatch.setattr("sys.argv", ["bench", "quick", "virtual"])
     assert figures.main() == 2
     assert tuple(capsys.readouterr()) == ("", "virtual is no part of the benchmark: choose from quick\n")
+
 
 def test_benchmark_times_a_failover_from_the_fault_but_counts_only_the_guests_pause_in_a_migration(
         monkeypatch: pytest.MonkeyPatch) -> None:
@@ -49,6 +52,7 @@ def test_benchmark_times_a_failover_from_the_fault_but_counts_only_the_guests_pa
     assert values["LAN lost"] == pytest.approx(9.5)
     assert values["pause in a planned move"] == pytest.approx(0.5)
 
+
 @pytest.mark.parametrize(("ours", "theirs", "status"), [(4.2, 7.1, 0), (4.2, 3.9, 0), (6.5, 7.1, 1)])
 def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_become_slower(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str],
@@ -59,6 +63,7 @@ def test_benchmark_prints_pacemakers_time_and_fails_only_if_our_failover_has_bec
     assert figures.main() == status
     assert capsys.readouterr().out.endswith(f"; Pacemaker {theirs:.2f} s\n")
 
+
 @pytest.mark.parametrize(("part", "ours", "status"), [
     ("counted", 3.9, 0), ("counted", 4.2, 1), ("counted-ten", 15.6, 0), ("counted-ten", 16.2, 1)])
 def test_counted_failover_fails_if_our_last_guest_is_later_than_published(
@@ -67,6 +72,7 @@ def test_counted_failover_fails_if_our_last_guest_is_later_than_published(
     monkeypatch.setattr(counted_failover, "theirs", lambda count: Failover(4, 10, Counter()))
     monkeypatch.setattr("sys.argv", ["bench", part])
     assert figures.main() == status
+
 
 def test_benchmark_guards_the_failover_times_that_the_manual_publishes() -> None:
     def ours(head: str) -> list[float]:

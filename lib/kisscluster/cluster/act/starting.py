@@ -7,7 +7,6 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.journal import split_key
 from kisscluster.base.node_names import from_peer
-from kisscluster.base.problem import problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
@@ -19,7 +18,7 @@ from kisscluster.cluster.decide.peer_report import is_old_instance
 from kisscluster.cluster.decide.promote import NO_GOOD_COPY, UNCHOSEN, Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_choice, belongs_here, is_first_choice, is_overwritten
-from kisscluster.cluster.for_tools import empty_disk
+from kisscluster.cluster.for_tools import empty_disk, hooks
 from kisscluster.cluster.observe.capacity import without_memory
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -27,10 +26,6 @@ from kisscluster.cluster.peer_ssh import ask_peer
 from kisscluster.hypervisor import qemu
 
 MIN_SSH_TIMEOUT = 3.0  # seconds; even with a short --timeout, a running guest is a success
-
-
-def warn_of_old_keys(call: Call, name: str) -> None:
-    call.log(f"warning: {name}: {problem('keys:old', name).shown()['text']}")
 
 
 def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFacts) -> None:
@@ -180,7 +175,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
         for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
             call.remove(local.run, mark / vm.name)
         if local.run.has(Run.OLD_KEYS / vm.name):
-            warn_of_old_keys(call, vm.name)
+            hooks.warn_of_old_keys(call, vm.name)
         call.relay_warnings(begun, name)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)

@@ -74,9 +74,7 @@ def note_old_keys(call: Call, vm: Vm, variables: str) -> None:
     """Leave the warning for kc-status, which cannot read the volume. An error here must not prevent the start."""
     with suppress(OSError):
         if vm.firmware == SECURE and firmware.has_old_keys(variables):
-            from kisscluster.cluster.act.starting import warn_of_old_keys
-
-            warn_of_old_keys(call, vm.name)
+            hooks.warn_of_old_keys(call, vm.name)
             call.run.write(Run.OLD_KEYS / vm.name, "")
 
 

@@ -121,3 +121,9 @@ def start_rehearsal_if_due(call: Call, local: LocalNode) -> None:
     node = state_files.node_facts(local)
     if node.stale or not node.links.starting:  # after a boot the guests come first
         enqueue(call.runner, "start", [REHEARSAL_UNIT])
+
+
+def warn_of_old_keys(call: Call, name: str) -> None:
+    from kisscluster.base.problem import problem
+
+    call.log(f"warning: {name}: {problem('keys:old', name).shown()['text']}")

@@ -21,4 +21,4 @@ def progress(name: str, done: int, total: int, speed: float, verb: str = "copied
 
 
 def is_about_zeroing(line: str) -> bool:
-    return f" {TO_ZERO}: " in line or f" {ZEROED}, " in line
+    return f" {TO_ZERO}: about " in line or f" {ZEROED}, " in line

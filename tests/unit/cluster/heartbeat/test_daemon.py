@@ -90,7 +90,7 @@ def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str])
 
 def test_heartbeat_triggers_failover_at_once_and_quorum_later_when_the_peer_is_silent(pair: DaemonWithPeer) -> None:
     pair.peer_sends = False
-    pair.step(2.5)
+    assert pair.step(2.5) == {"failover"}  # the early start
     assert pair.step(1) == {"failover"}
     assert pair.step(LULL) == {"failover", "quorum"}
     assert pair.step(LULL) == set()

@@ -142,7 +142,7 @@ class FakeNode:
 
     def _disk(self, vm: str, line: str, oos: int = 0, volume: int = 0) -> None:
         self.facts({f"drbd/{vm}": line})
-        minor = 10 + int(re.sub(r"\D", "", vm)) + 100 * volume
+        minor = 10 + int(re.sub(r"\D", "", vm) or 0) + 100 * volume
         connection, roles, disks, flag = line.split()
         device = f"{minor}: cs:{connection} ro:{roles} ds:{disks} C {flag}-----\n"
         put(self.base / f"proc.{vm}{'+' * volume}",

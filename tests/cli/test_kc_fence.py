@@ -30,7 +30,7 @@ def test_peer_is_fenced_without_a_waiting_guest_only_if_the_administrator_types_
 def test_manual_fence_confirmation_does_not_wait_for_a_running_fence_command(node: FakeNode) -> None:
     node.links(DEAD)
     (node.run / "lock").mkdir()
-    with (node.run / "lock/fence").open("w") as lock:
+    with (node.run / "lock/_fence").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         assert node.call("kc-fence").returncode == 75
         done = node.call("kc-fence", "--confirm")

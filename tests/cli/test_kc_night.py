@@ -29,7 +29,7 @@ def test_kc_night_makes_no_backup_if_no_backup_store_is_configured(night: Night)
     before = night.node.snapshot()
     assert night.run() == []
     new = {name for name in {*night.node.snapshot()} - {*before} if "/past/compare.since/" not in name}
-    names = ("lock/night", "exchanged", "tried/compare/web1", "tried/compare/web3")
+    names = ("lock/_night", "exchanged", "tried/compare/web1", "tried/compare/web3")
     assert new <= {str(night.node.run / name) for name in names}
 
 
@@ -201,8 +201,8 @@ def test_nightly_backups_wait_while_guests_boot_after_a_failover(night: Night) -
 
 def test_kc_night_refuses_to_run_while_another_kc_night_holds_the_lock(night: Night) -> None:
     (night.node.run / "lock").mkdir(exist_ok=True)
-    (night.node.run / "lock/night").touch()
-    with subprocess.Popen(["flock", night.node.run / "lock/night", "sleep", "60"]) as other:
+    (night.node.run / "lock/_night").touch()
+    with subprocess.Popen(["flock", night.node.run / "lock/_night", "sleep", "60"]) as other:
         until(lambda: night.node.call("kc-night").returncode == 75)
         other.terminate()
     assert not night.log.exists()

@@ -161,10 +161,10 @@ def test_standby_can_be_ended_while_the_peer_is_not_installed(alone: FakeNode) -
 def test_standby_waits_for_kc_quorums_lock_before_it_writes_its_flag(node: FakeNode) -> None:
     """Otherwise kc-quorum could read the old flag, and write it back after the administrator's change."""
     (node.run / "lock").mkdir()
-    with (node.run / "lock/quorum").open("w") as lock:
+    with (node.run / "lock/_quorum").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         with node.started("kc-standby", "on") as process:
-            until(lambda: has_open(process.pid, node.run / "lock/quorum"))
+            until(lambda: has_open(process.pid, node.run / "lock/_quorum"))
             wait_for_polls(process.pid)
             assert process.poll() is None and not (node.run / "local/standby").exists()
             fcntl.flock(lock, fcntl.LOCK_UN)

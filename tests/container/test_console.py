@@ -36,7 +36,7 @@ def test_console_shows_earlier_output_and_a_full_log_does_not_stop_the_guest(unh
     # The lock keeps the tick away, so the log stays full until the guest has printed ten more dots.
     flood = (f"yes flood | head -c 8M >> {LOG}; du -sk {TMPFS}; "
              "socat -u UNIX-CONNECT:/run/kisscluster/vm/web1/serial,readbytes=10 -")
-    untrimmed = f"flock /run/kisscluster/lock/housekeeping sh -c '{flood}'"
+    untrimmed = f"flock /run/kisscluster/lock/_housekeeping sh -c '{flood}'"
     used, _, dots = pair.run("node1", untrimmed, timeout=30).stdout.split()
     assert (used, dots) == ("4096", "." * 10)
     pair.wait(lambda: kib() < 100, 60, "the tick frees the log")

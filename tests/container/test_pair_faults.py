@@ -123,7 +123,7 @@ def test_guest_moves_to_the_peer_when_its_node_loses_the_lan(cluster: ContainerP
 
 def break_quorum(pair: ContainerPair, node: str, how: str) -> None:
     """systemd sends only SIGCONT to the unkillable one, and tries that after two seconds."""
-    hanging = "ExecStart=\nExecStart=/usr/bin/flock /run/kisscluster/lock/quorum sleep 100\n"
+    hanging = "ExecStart=\nExecStart=/usr/bin/flock /run/kisscluster/lock/_quorum sleep 100\n"
     settings = {"failing": "ExecStart=\nExecStart=/usr/bin/false\n", "hanging": hanging,
                 "unkillable": f"{hanging}RuntimeMaxSec=2s\nKillSignal=SIGCONT\nFinalKillSignal=SIGCONT\n"}
     if how == "masked":
@@ -249,7 +249,7 @@ def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failove
 def test_unprivileged_user_cannot_block_a_failover_with_locks(cluster: ContainerPair) -> None:
     """The user locks every readable state file, and tries the lock files by name."""
     home, survivor = VMS["web1"].home, other(VMS["web1"].home)
-    locks = "lock/{failover,quorum,fence,web1,fence-web1}"
+    locks = "lock/{_failover,_quorum,_fence,web1,fence-web1}"
     held = (f"cd /run/kisscluster; for file in {locks} $(find . /var/lib/kisscluster -readable ! -type l ! -type s); "
             "do flock $file sleep 300 2>/dev/null & done; wait")
     user = "setpriv --reuid=daemon --regid=daemon --clear-groups bash -c"

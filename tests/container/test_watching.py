@@ -48,7 +48,7 @@ def test_further_bridge_that_loses_its_cable_or_card_is_reported_and_gets_no_gue
     cluster.run("node2", "kc-vm-start web1", PATIENCE)
     for node in NODES:  # a container has no real card that would mark the bridge
         cluster.run(node, "cd /run/kisscluster && mkdir -p local/wired"
-                          " && flock lock/housekeeping sh -c 'echo yes > local/wired/br1'")
+                          " && flock lock/_housekeeping sh -c 'echo yes > local/wired/br1'")
     cluster.run("node2", "ip link set plug down")
     wait_for_status(cluster, "br1 has no signal on eno3")
     wait_for_status(cluster, "[config]", shown=False)

@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
+from kisscluster.base.state import is_vm_name
 from kisscluster.base.state_names import Flags, Lock, Past, Run, Var
 from kisscluster.base.state_types import Folder, Name, RunFolder, VarPrefix
 from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
+from kisscluster.configure.decide import reserved
 from tests.lab.host import tool
 from tests.lint.project import MODULES, PAGES, ROOT, lint, section, text
 from tests.released.offer import state
@@ -22,6 +24,9 @@ NAME = r"\b(?:Run|Lock|Var|Flags)\.[A-Z_]+"
 SHARED = {"Run.LOCAL", "Run.PEER", "Run.DEADLINES", "Lock.FOLDER", "Var.WORDS", "Var.TOP"}
 RUN, VAR = "/run/kisscluster", "/var/lib/kisscluster"
 PARENTS = {f"{VAR}/power", f"{VAR}/overcommit"}  # only their files have entries
+# debian/NEWS gives the upgrade step for these
+RENAMED = {f"{RUN}/lock/{name}"
+           for name in "compare drill failover fence housekeeping night notify power quorum".split()}
 WITHDRAWN = {f"{RUN}/local/told/TOPIC.NAME"}  # it was always empty
 WRITING = {"write", "_write", "write_or_remove", "write_folder", "touch", "flag", "note"}
 OTHER_WRITERS = {"DRBD", "QEMU", "systemd"}
@@ -97,7 +102,13 @@ def test_the_man_page_lists_only_files_of_the_catalogue() -> None:
 
 def test_the_catalogue_has_every_state_file_that_the_last_release_listed() -> None:
     [record] = read(INTERFACE).values()
-    assert unknown(listed(record["parts"]["state"])) == WITHDRAWN
+    assert unknown(listed(record["parts"]["state"])) == WITHDRAWN | RENAMED
+
+
+def test_no_guest_can_have_the_name_of_another_file_among_the_locks() -> None:
+    """lock/VM is a guest's lock. While a command held that file, the guest's disk could not change its role."""
+    files = {name.removeprefix(Lock.FOLDER.prefix) for name in NAMES.values() if name.startswith(Lock.FOLDER.prefix)}
+    assert set(filter(is_vm_name, files)) == reserved.OWN
 
 
 def test_units_handlers_and_roles_use_only_state_files_of_the_catalogue() -> None:

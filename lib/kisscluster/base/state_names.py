@@ -218,7 +218,10 @@ class Run:
 
 
 class Lock:
-    """Below /run/kisscluster. Whoever takes a lock creates it, or exits with 75. Only root can read lock/."""
+    """Below /run/kisscluster. Whoever takes a lock creates it, or exits with 75. Only root can read lock/.
+
+    A fixed name has a colon or a leading underscore, which no guest's name has. The others are in reserved.OWN.
+    """
 
     FOLDER = RunFolder("lock")  # all but the last two
     GUEST = RunPattern("lock/{}")  # the role of its disk
@@ -231,19 +234,19 @@ class Lock:
     SNAPSHOT = RunPattern("lock/{}:snapshot")  # held by the snapshot's service
     PAIR_BACKUP = RunFile("lock/_pair:backup")  # the pair is being saved
     PAIR_RESTORE = RunFile("lock/_pair:restore")  # kc-restore --all
-    COMPARE = RunFile("lock/compare")  # kc-compare
+    COMPARE = RunFile("lock/_compare")  # kc-compare
     VERIFY = RunFile("lock/compare:portion")  # one portion of a comparison, or a repair
-    CONFIGURE = RunFile("lock/configure")  # kc-configure, on both nodes
+    CONFIGURE = RunFile("lock/configure")  # kc-configure, on both nodes; the peer may have another release
     CONFIGURE_ROUND = RunFile("lock/configure:round")  # one round of its steps
-    DRILL = RunFile("lock/drill")  # kc-drill
-    FAILOVER = RunFile("lock/failover")  # kc-failover
-    FENCE = RunFile("lock/fence")  # kc-fence
-    NIGHT = RunFile("lock/night")  # kc-night
-    NOTIFY = RunFile("lock/notify")  # kc-notify
-    POWER = RunFile("lock/power")  # kc-power
-    QUORUM = RunFile("lock/quorum")  # kc-quorum, and each change of a flag
+    DRILL = RunFile("lock/_drill")  # kc-drill
+    FAILOVER = RunFile("lock/_failover")  # kc-failover
+    FENCE = RunFile("lock/_fence")  # kc-fence
+    NIGHT = RunFile("lock/_night")  # kc-night
+    NOTIFY = RunFile("lock/_notify")  # kc-notify
+    POWER = RunFile("lock/_power")  # kc-power
+    QUORUM = RunFile("lock/_quorum")  # kc-quorum, and each change of a flag
     EARLY = RunFile("lock/quorum:early")  # kc-quorum has started early, and has not ended
-    HOUSEKEEPING = RunFile("lock/housekeeping")  # kc-housekeeping
+    HOUSEKEEPING = RunFile("lock/_housekeeping")  # kc-housekeeping
     PROVING = RunFile("proving")  # a boot test
     REHEARSING = RunFile("rehearsing")  # kc-rehearse
 

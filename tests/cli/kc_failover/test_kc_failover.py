@@ -231,6 +231,15 @@ def test_failover_keeps_a_disk_marked_as_newer_until_drbd_shows_both_copies_in_s
     assert not node.ahead("web1").exists()
 
 
+def test_guest_that_is_named_like_the_command_also_loses_its_mark_as_newer(node: FakeNode) -> None:
+    (node.etc / "vm/web1.conf").rename(node.etc / "vm/failover.conf")
+    node.drbd("failover", BOTH_SECONDARY)
+    node.facts({"peer/drbd/failover": BOTH_SECONDARY})
+    node.ahead("failover").touch()
+    node.call("kc-failover")
+    assert not node.ahead("failover").exists()
+
+
 def test_failover_starts_the_guests_even_if_a_state_file_cannot_be_written(node: FakeNode) -> None:
     node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Inconsistent r")
     (node.lib / "ahead").rmdir()

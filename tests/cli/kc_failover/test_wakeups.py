@@ -26,7 +26,7 @@ def test_failover_and_quorum_remove_their_trigger_file_only_once_they_hold_the_l
     """A change during the run creates it again. A command that does not get the lock leaves it."""
     node.facts({f"wake/{flag}": ""})
     (node.run / "lock").mkdir()
-    with (node.run / f"lock/{command.removeprefix('kc-')}").open("w") as lock:
+    with (node.run / f"lock/_{command.removeprefix('kc-')}").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         done = node.call(command, "--timeout", "0.3")
         assert (done.returncode, node.called()) == (75, [])

@@ -23,7 +23,7 @@ def has_failed(local: LocalNode, node: NodeFacts) -> bool:
 
 
 def record_failures(call: Call, local: LocalNode, node: NodeFacts) -> None:
-    """Count the peer's failure, and store the newest record of each node. The caller holds lock/quorum."""
+    """Count the peer's failure, and store the newest record of each node. The caller holds lock/_quorum."""
     mine, peers = failure_flags(local)
     flags = {name: read_flag(local, name) for name in (mine, peers)}
     if has_failed(local, node):

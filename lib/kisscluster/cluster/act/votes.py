@@ -52,7 +52,7 @@ def write_decision(call: Call, local: LocalNode, facts: NodeFacts) -> Decision:
 
 
 def publish_decision(call: Call, local: LocalNode) -> Decision:
-    """The caller holds lock/quorum."""
+    """The caller holds lock/_quorum."""
     changed = merge_flags(call, local)
     if changed and not call.dry:  # a flag that arrives during a slow sync starts no new count
         merge_flags(call, local)

@@ -1,4 +1,4 @@
-"""Names that a guest cannot have, because DRBD or LVM keeps them for itself."""
+"""Names that a guest cannot have, because DRBD, LVM or this package keeps them for itself."""
 
 import re
 
@@ -28,9 +28,13 @@ LVM = re.compile(
     r"(pvmove|snapshot).*|.*_(cdata|cmeta|corig|cpool|cvol|imeta|iorig|mimage|mlog|pmspare|rimage|"
     r"rmeta|tdata|tmeta|vdata|vorigin|wcorig).*"
 )
+# files beside the guests' locks, in /run/kisscluster/lock
+OWN = frozenset({"configure", "fence.talk", "fence.told", "power.login", "power.low", "power.talk", "power.told"})
 
 
 def by(name: str) -> str:
+    if name in OWN:
+        return "KISScluster"
     if name in GRAMMAR:
         return "DRBD"
     return "LVM" if LVM.fullmatch(name) else ""

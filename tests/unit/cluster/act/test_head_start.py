@@ -71,7 +71,7 @@ def test_failover_follows_the_quorum_and_does_not_wait_without_one(waits):
 
 
 def test_quorum_that_has_hung_before_delays_nothing(waits):
-    with waits.node.run.lock("lock/quorum"):
+    with waits.node.run.lock("lock/_quorum"):
         assert waits.seconds(await_quorum) == 0
 
 

@@ -25,8 +25,7 @@ SHARED = {"Run.LOCAL", "Run.PEER", "Run.DEADLINES", "Lock.FOLDER", "Var.WORDS", 
 RUN, VAR = "/run/kisscluster", "/var/lib/kisscluster"
 PARENTS = {f"{VAR}/power", f"{VAR}/overcommit"}  # only their files have entries
 # debian/NEWS gives the upgrade step for these
-RENAMED = {f"{RUN}/lock/{name}"
-           for name in "compare drill failover fence housekeeping night notify power quorum".split()}
+RENAMED = {f"{RUN}/lock/{name}" for name in "drill failover fence housekeeping night notify power quorum".split()}
 WITHDRAWN = {f"{RUN}/local/told/TOPIC.NAME"}  # it was always empty
 WRITING = {"write", "_write", "write_or_remove", "write_folder", "touch", "flag", "note"}
 OTHER_WRITERS = {"DRBD", "QEMU", "systemd"}
@@ -108,7 +107,8 @@ def test_the_catalogue_has_every_state_file_that_the_last_release_listed() -> No
 def test_no_guest_can_have_the_name_of_another_file_among_the_locks() -> None:
     """lock/VM is a guest's lock. While a command held that file, the guest's disk could not change its role."""
     files = {name.removeprefix(Lock.FOLDER.prefix) for name in NAMES.values() if name.startswith(Lock.FOLDER.prefix)}
-    assert set(filter(is_vm_name, files)) == reserved.OWN
+    before_a_guest = {name.removesuffix(":{}") for name in files}  # lock/asked:backup is also lock/VM:backup
+    assert set(filter(is_vm_name, before_a_guest)) == reserved.OWN
 
 
 def test_units_handlers_and_roles_use_only_state_files_of_the_catalogue() -> None:

@@ -234,7 +234,7 @@ class Lock:
     SNAPSHOT = RunPattern("lock/{}:snapshot")  # held by the snapshot's service
     PAIR_BACKUP = RunFile("lock/_pair:backup")  # the pair is being saved
     PAIR_RESTORE = RunFile("lock/_pair:restore")  # kc-restore --all
-    COMPARE = RunFile("lock/_compare")  # kc-compare
+    COMPARE = RunFile("lock/compare")  # kc-compare, which may have run since before an upgrade
     VERIFY = RunFile("lock/compare:portion")  # one portion of a comparison, or a repair
     CONFIGURE = RunFile("lock/configure")  # kc-configure, on both nodes; the peer may have another release
     CONFIGURE_ROUND = RunFile("lock/configure:round")  # one round of its steps

@@ -9,7 +9,7 @@ from tests.cli.node import FakeNode
 def test_periodic_check_removes_the_state_file_of_a_killed_kc_compare(node: FakeNode) -> None:
     """It would block the peer's comparisons. `systemctl kill` leaves no process that could remove it."""
     node.facts({"local/comparing": "web1"})
-    lock = node.run / "lock/_compare"
+    lock = node.run / "lock/compare"
     lock.parent.mkdir(exist_ok=True)
     with lock.open("w") as held:
         fcntl.flock(held, fcntl.LOCK_EX)

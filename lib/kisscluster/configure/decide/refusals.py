@@ -12,7 +12,7 @@ from kisscluster.base.definition_text import is_absent
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_config import ABSENT_VOLUME
-from kisscluster.configure.decide import bad_sizes, cards, cloud_init, conf_text, new_space, resource_text
+from kisscluster.configure.decide import bad_sizes, cards, cloud_init, conf_text, new_space, reserved, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, NO_IMAGE, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import (
     NEW_TAG,
@@ -134,6 +134,8 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     """`orphans`: the guests whose definition is gone."""
     if errors := list(of_conf(guest.definition, guest.conf, guest.nodes)):
         return errors
+    if guest.name in reserved.OWN and not any(guest.name in node.confs for node in guest.nodes):
+        return [guest.definition.error(f"expected another name: {guest.name} is reserved by KISScluster")]
     if not guest.exists:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:

@@ -28,13 +28,11 @@ LVM = re.compile(
     r"(pvmove|snapshot).*|.*_(cdata|cmeta|corig|cpool|cvol|imeta|iorig|mimage|mlog|pmspare|rimage|"
     r"rmeta|tdata|tmeta|vdata|vorigin|wcorig).*"
 )
-# files beside the guests' locks, in /run/kisscluster/lock
-OWN = frozenset({"configure", "fence.talk", "fence.told", "power.login", "power.low", "power.talk", "power.told"})
+# Such a guest's locks have the names of other files in lock/. Only a new guest is refused: the others mostly work.
+OWN = frozenset("asked compare configure fence.talk fence.told power.login power.low power.talk power.told".split())
 
 
 def by(name: str) -> str:
-    if name in OWN:
-        return "KISScluster"
     if name in GRAMMAR:
         return "DRBD"
     return "LVM" if LVM.fullmatch(name) else ""

@@ -74,7 +74,6 @@ def test_empty_guest_definition_gives_one_error_with_all_missing_keys() -> None:
     ("name", "why"),
     [
         ("proxy", "proxy is reserved by DRBD"),
-        ("configure", "configure is reserved by KISScluster"),
         ("snapshots", "snapshots is reserved by LVM"),
         ("a b", "1 to 48 letters"),
         ("a_tdata", "a_tdata is reserved by LVM"),

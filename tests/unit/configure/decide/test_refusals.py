@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from kisscluster.base.config import derived_mac
 from kisscluster.base.run import Completed
+from kisscluster.configure.decide import reserved
 from kisscluster.configure.decide.refusals import lack_of_room
 from kisscluster.hypervisor.hardware import identity
 from tests.cli.node import put
@@ -82,6 +84,20 @@ def test_second_guest_with_the_same_vnc_display_is_refused(pair: Pair) -> None:
     assert pair.run().errors == [
         "vm/b.yml: key vnc, value '0.0.0.0:1,password=on': expected a display of its own, not that of a"
     ]
+
+
+def test_name_of_a_commands_lock_is_refused_only_for_a_guest_that_does_not_have_it_yet(web: Pair) -> None:
+    refusal = "vm/compare.yml: expected another name: compare is reserved by KISScluster"
+    web.define("compare", disks=["2M"])
+    assert web.refusal().endswith(refusal)
+    web.undefine("web1")
+    web.define("compare", was="web1", disks=["2M"])
+    assert web.refusal().endswith(refusal)
+
+    with mock.patch.object(reserved, "OWN", frozenset()):  # as an earlier release did
+        web.apply()
+    web.define("compare", disks=["2M"], cpus=2)
+    assert web.apply()
 
 
 def test_mac_address_stays_reserved_for_a_guest_whose_change_was_refused(web: Pair) -> None:

@@ -1,12 +1,16 @@
 """kc-status during and after a drill."""
 
 import json
+import os
 import time
+from unittest import mock
 
 import pytest
 
+from kisscluster.backup.pair.guest_list import members
 from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
 from tests.cli.node import DEAD, SILENCE, FakeNode, put
+from tests.cli.situations import call_and_node
 
 FAILED = "yes 4 0 0.0 node2 fencing: the fence command on node1 ended with 1"
 
@@ -86,3 +90,13 @@ def test_status_offers_only_kc_drill_wait_while_a_drill_runs(pair: FakeNode) -> 
     assert commands() == {"kc-standby off", "kc-adjust -v web2"}
     pair.facts({"local/drill": "0a0b resets"})
     assert commands() == {"kc-drill --wait"}
+
+
+@pytest.mark.parametrize("in_a_drill", [False, True])
+def test_saved_pair_has_a_guest_named_kc_drill_unless_a_drill_made_it(pair: FakeNode, in_a_drill: bool) -> None:
+    put(pair.etc / "vm/kc-drill.conf", (pair.etc / "vm/web2.conf").read_text())
+    if in_a_drill:
+        put(pair.lib / "drill", "armed")
+    with mock.patch.dict(os.environ, pair.environment()):
+        names = {one.name for one in members(call_and_node(pair)[1])}
+    assert names == ({"web1", "web2"} if in_a_drill else {"web1", "web2", "kc-drill"})

@@ -10,9 +10,8 @@ from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.restic import without_password
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid, is_vm_name
-from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
-from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.last_good_config import known_vms, without_drill_guest
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 from kisscluster.hypervisor.hardware import uuid_of
 
@@ -47,13 +46,12 @@ class Member(NamedTuple):
 def members(local: LocalNode) -> list[Member]:
     """The guests in their start order."""
     out = []
-    for vm, _, facts in facts_of_all(local, known_vms(local)[0]):
-        if vm.name != DRILL_GUEST:
-            policy, last = policy_of(local.config, vm), last_backup.of(local, vm)
-            runs = not (facts.stopped or facts.me.off or facts.peer.off)
-            kept = without_password(policy.store), policy.keep, list(policy.periods)
-            made = (last.name, last.serial, last.pair) if last else ("", 0, "")
-            out.append(Member(vm.name, uuid_of(vm), runs, *kept, *made, " ".join(policy.at[:MAX_TIMES])))
+    for vm, _, facts in facts_of_all(local, without_drill_guest(local, known_vms(local)[0])):
+        policy, last = policy_of(local.config, vm), last_backup.of(local, vm)
+        runs = not (facts.stopped or facts.me.off or facts.peer.off)
+        kept = without_password(policy.store), policy.keep, list(policy.periods)
+        made = (last.name, last.serial, last.pair) if last else ("", 0, "")
+        out.append(Member(vm.name, uuid_of(vm), runs, *kept, *made, " ".join(policy.at[:MAX_TIMES])))
     return out
 
 

@@ -16,7 +16,6 @@ from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.act.wakeups import QUORUM_OVERDUE, since_run
 from kisscluster.cluster.arguments import load_node
-from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.migration import weighing
@@ -64,7 +63,7 @@ def lan_interface(local: LocalNode) -> str:
 
 def publish_problems(call: Call, local: LocalNode) -> None:
     """A problem that keeps every guest from starting makes this node unfit, once it has lasted for `deadtime`."""
-    vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != DRILL_GUEST]
+    vms = last_good_config.without_drill_guest(local, last_good_config.known_vms(local)[0])
     networks = uplinks.read(local, bridges_of(vms), lambda: lan_interface(local))
     found = node_findings(local) | networks.findings
     for name in set(local.run.names(Run.WRONG)) - {*found, *OF_OTHERS}:

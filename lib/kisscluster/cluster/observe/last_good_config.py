@@ -73,6 +73,10 @@ def known_vms(local: LocalNode) -> tuple[list[Vm], list[str]]:
     return sorted(vms, key=lambda vm: (vm.order, vm.name)), errors
 
 
+def without_drill_guest(local: LocalNode, vms: list[Vm]) -> list[Vm]:
+    return [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(Var.DRILL)]
+
+
 def _is_retired(local: LocalNode, name: str) -> bool:
     """A guest in a dead peer's last report must still fail over, unless it was stopped since."""
     facts = vm_facts(local, name, "")

@@ -10,15 +10,15 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Flags, Run, Var
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
+from kisscluster.base.state_names import Flags, Run
+from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.for_tools import problems
 from kisscluster.cluster.for_tools.decisions import with_shared_commands
 from kisscluster.cluster.for_tools.outages import why_unstarted
 from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.disk_sizes import volumes_of_bad_size
-from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.last_good_config import known_vms, without_drill_guest
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
@@ -106,7 +106,7 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
 def look(local: LocalNode) -> Overview:
     config = local.config
     vms, errors = known_vms(local)
-    vms = [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(Var.DRILL)]
+    vms = without_drill_guest(local, vms)
     node = state_files.node_facts(local)
     decision = decide(node)
     power = power_supply.reports(local, node)

@@ -10,13 +10,21 @@ from functools import partial
 
 import pytest
 
-from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, state_file, stored_files
+from tests.container.checks import (
+    MAX_PAUSE,
+    assert_no_write_lost,
+    assert_ran_at_home,
+    state_file,
+    stored_files,
+    wrote_since,
+)
 from tests.container.conftest import make_healthy, ready, runs, third_guest
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import copy_package, renew_without_guests
 from tests.container.stopped_upgrade import BY_PREVIOUS, STOPPED, upgrade_stopped
 from tests.lab import container_root, package
 from tests.lab.container import ContainerPair
+from tests.lab.container_node import CommandError
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 from tests.lab.setup import CONFIG
@@ -248,7 +256,7 @@ def test_older_pair_upgrades_by_way_of_the_last_release_on_both_nodes(pair: Cont
     assert_undisturbed(pair, began)
 
 
-@pytest.mark.parametrize("commit", ["26c90a7", "ab627d72", "ef8c5f74"], ids=["0.1", "0.6", "0.8"])
+@pytest.mark.parametrize("commit", ["ab627d72", "ef8c5f74"], ids=["0.6", "0.8"])
 def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_that_has_the_last_release(
         pair: ContainerPair) -> None:
     """Only node1 is stopped and upgraded. Then each node runs its own guest."""
@@ -275,6 +283,25 @@ def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_
         assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
         assert_no_write_lost(pair, vm, other(VMS[vm].home))
     migrate(pair, "web1", "node1")
+
+
+@pytest.mark.parametrize("commit", ["26c90a7"], ids=["0.1"])
+def test_new_node_that_cannot_read_its_peers_heartbeat_waits_until_that_has_the_last_release(
+        pair: ContainerPair) -> None:
+    """Only node1 is stopped and upgraded. Its disks connect only once the peer has reported its copies."""
+    began = time.monotonic()
+    with pytest.raises(CommandError, match=r"kc-vm-start web1.*: exit 75"):
+        upgrade_stopped(pair, ["node1"])
+    assert STEP in pair.run("node1", "kc-status", check=False).stdout
+    assert not runs(pair, "web1", "node1")
+
+    install(pair, "node2", LAST)
+    wait_until_ready(pair)
+    assert marked(pair, "node2", "web2")
+    for vm in GUESTS:
+        pair.wait(wrote_since(pair, vm, time.monotonic(), VMS[vm].home), SOON, f"{vm} writes")
+        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
+        assert_no_write_lost(pair, vm, other(VMS[vm].home))
 
 
 def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_in_the_upgrade_of_the_stopped_pair() -> None:

@@ -11,7 +11,7 @@ import secrets
 import subprocess
 import zlib
 from collections.abc import Callable, Coroutine
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 from tests.lab.standin.backing import SHIFT, Backing
@@ -52,10 +52,18 @@ def load_meta(disk: str) -> Meta:
     return Meta(**{**stored, "history": tuple(stored["history"]), "dirty": set(stored["dirty"])})
 
 
+def as_stored(meta: Meta) -> str:
+    return json.dumps({**vars(meta), "dirty": sorted(meta.dirty)})  # asdict() would copy the bitmap at each write
+
+
 def save_meta(disk: str, meta: Meta) -> None:
+    _store(disk, as_stored(meta))
+
+
+def _store(disk: str, text: str) -> None:
     """Write the meta-data of a disk, whole or not at all."""
     path = meta_path(disk)
-    path.with_suffix(".new").write_text(json.dumps({**asdict(meta), "dirty": sorted(meta.dirty)}))
+    path.with_suffix(".new").write_text(text)
     path.with_suffix(".new").rename(path)
 
 
@@ -123,10 +131,10 @@ class Device:
             self.spawn(self._call(effect))
 
     def _save(self) -> None:
-        now = repr(self.state.meta)
+        now = as_stored(self.state.meta)
         if now != self._saved and not self.backing.replaced():
             for disk in self.backing.paths:  # a volume that leaves the resource still shows that it was written
-                save_meta(disk, self.state.meta)
+                _store(disk, now)
             self._saved = now
 
     def _tell(self) -> None:

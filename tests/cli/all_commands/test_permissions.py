@@ -87,7 +87,7 @@ def test_only_root_can_take_the_clusters_lock_files(node: SharedNode) -> None:
     for command in (["kc-quorum"], ["kc-failover"], ["kc-promote", "web1"], ["kc-maintenance", "on"]):
         node.call(*command)
     locks = sorted((node.run / "lock").iterdir())
-    assert {"failover", "quorum", "web1"} <= {path.name for path in locks}
+    assert {"_failover", "_quorum", "web1"} <= {path.name for path in locks}
     for path in [node.run / "lock", *locks, node.run / "lock/fence-web1"]:
         assert node.as_user(ANYBODY, "flock", "-n", str(path), "true").returncode not in (0, 1), path
         assert node.as_user(HEARTBEAT, "flock", "-n", str(path), "true").returncode not in (0, 1), path

@@ -165,7 +165,7 @@ class Definition:
 
     def _guest_errors(self) -> Iterator[Error]:
         if owner := reserved.by(self.name):
-            yield self.error(f"expected another name: {self.name} is reserved by {owner}")
+            yield self.error(reserved.refusal(self.name, owner))
         if missing := [key for key in REQUIRED if key not in self.values]:
             yield self.error(f"key{'s' if len(missing) > 1 else ''} {', '.join(missing)}: missing")
         for key in filter(self.values.__contains__, VM):

@@ -135,7 +135,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     if errors := list(of_conf(guest.definition, guest.conf, guest.nodes)):
         return errors
     if guest.name in reserved.OWN and not any(guest.name in node.confs for node in guest.nodes):
-        return [guest.definition.error(f"expected another name: {guest.name} is reserved by KISScluster")]
+        return [guest.definition.error(reserved.refusal(guest.name, "KISScluster"))]
     if not guest.exists:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:

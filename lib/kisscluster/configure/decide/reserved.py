@@ -36,3 +36,7 @@ def by(name: str) -> str:
     if name in GRAMMAR:
         return "DRBD"
     return "LVM" if LVM.fullmatch(name) else ""
+
+
+def refusal(name: str, owner: str) -> str:
+    return f"expected another name: {name} is reserved by {owner}"

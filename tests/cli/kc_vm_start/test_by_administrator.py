@@ -137,6 +137,21 @@ def test_peers_guest_starts_here_if_only_this_node_has_an_up_to_date_disk(node: 
     assert "systemctl start kc-vm@web2.service" in node.called()
 
 
+def test_refused_start_follows_the_guest_to_its_home_only_if_the_resync_has_ended_meanwhile(node: FakeNode) -> None:
+    node.drbd("web2", "Connected Secondary/Primary UpToDate/UpToDate r")
+    node.facts({"peer/local/running/web2": ""})
+    later = node.base / "later"
+    later.mkdir()
+    files = [node.base / "proc", node.run / "drbd/web2", node.run / "peer/local/running/web2"]
+    changes = [f"mv {file.rename(later / str(number))} {file}" for number, file in enumerate(files)]
+    node.drbd("web2", "SyncSource Secondary/Secondary UpToDate/Inconsistent r")
+    for during_the_start, result in [([], (69, "vm=web2 running=no\n")), (changes, (0, "vm=web2 running=node2\n"))]:
+        node.answer("systemctl", "start", "; ".join([*during_the_start, "exit 1"]))
+        with node.beating():
+            done = node.call("kc-vm-start", "web2")
+        assert (done.returncode, done.stdout) == result
+
+
 @pytest.mark.parametrize(("running", "warns"), [([], False), (["web2"], True), (["web1", "web2"], False)])
 def test_vm_start_warns_if_it_passes_the_memory_limit(node: FakeNode, running: list[str], warns: bool) -> None:
     conf, meminfo = node.etc / "kisscluster.conf", node.base / "meminfo"

@@ -143,6 +143,18 @@ def check_snapshot_stays(local: LocalNode, vm: Vm) -> None:
         raise snapshot_refusal(f"{vm.name} cannot run on its snapshot's node now, and a start", [vm.name])
 
 
+def _leave_to_peer(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool) -> int | None:
+    """The result of the start on the peer, or None if the guest belongs here."""
+    node, facts = facts_of(local, vm)
+    if not node.alive or facts.me.running or not _is_for_peer(node, facts):
+        return None
+    if peer_lacks_copy(facts):
+        call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
+        return Exit.AGAIN
+    call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
+    return wait_for_peer_start(call, local, vm, may_pass_on)
+
+
 def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here.
 
@@ -158,18 +170,13 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     clear_failure(call, local, vm.name)
     begun = clock.wall()  # kc-failover may start the guest from now on
     await_peer(call, local, Flags.STOPPED / vm.name, False)
-    node, facts = facts_of(local, vm)
-    is_for_peer = _is_for_peer(node, facts)
-    if node.alive and is_for_peer and not facts.me.running:
-        if peer_lacks_copy(facts):
-            call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
-            return Exit.AGAIN
-        call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
-        return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)
+    if (status := _leave_to_peer(call, local, vm, may_pass_on and had_ended)) is not None:
+        return status
     warn_of_memory(call, local, vm)
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if call.dry:
+        node, facts = facts_of(local, vm)
         check_promotion(node, facts._replace(unfinished=""))  # a real run has cleared that flag
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
         for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
@@ -180,6 +187,9 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
+    # The guest's place can change during its start, as at the end of a resync
+    if ended.status and (status := _leave_to_peer(call, local, vm, may_pass_on=False)) is not None:
+        return status
     why, _ = split_key(local.run.read(Run.PENDING / vm.name) or "")
     call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
     call.answer(vm=vm.name, running="no")

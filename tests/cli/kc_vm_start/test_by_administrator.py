@@ -1,8 +1,10 @@
 """kc-vm-start as the administrator types it: it asks systemd, and waits for the guest."""
 
+from pathlib import Path
+
 import pytest
 
-from tests.cli.node import LOG_IN, FakeNode, put, wait_for_polls
+from tests.cli.node import LOG_IN, FakeNode, put, until, wait_for_polls
 
 
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
@@ -137,19 +139,30 @@ def test_peers_guest_starts_here_if_only_this_node_has_an_up_to_date_disk(node: 
     assert "systemctl start kc-vm@web2.service" in node.called()
 
 
-def test_refused_start_follows_the_guest_to_its_home_only_if_the_resync_has_ended_meanwhile(node: FakeNode) -> None:
-    node.drbd("web2", "Connected Secondary/Primary UpToDate/UpToDate r")
-    node.facts({"peer/local/running/web2": ""})
-    later = node.base / "later"
-    later.mkdir()
-    files = [node.base / "proc", node.run / "drbd/web2", node.run / "peer/local/running/web2"]
-    changes = [f"mv {file.rename(later / str(number))} {file}" for number, file in enumerate(files)]
+def resync_ends_during_a_failing_start(node: FakeNode, roles: str) -> Path:
+    """Return a file that vanishes then."""
+    node.drbd("web2", f"Connected {roles} UpToDate/UpToDate r")
+    later = (node.base / "proc").rename(node.base / "later")
+    line = (node.run / "drbd/web2").rename(node.base / "line")
     node.drbd("web2", "SyncSource Secondary/Secondary UpToDate/Inconsistent r")
-    for during_the_start, result in [([], (69, "vm=web2 running=no\n")), (changes, (0, "vm=web2 running=node2\n"))]:
-        node.answer("systemctl", "start", "; ".join([*during_the_start, "exit 1"]))
-        with node.beating():
-            done = node.call("kc-vm-start", "web2")
-        assert (done.returncode, done.stdout) == result
+    node.answer("systemctl", "start", f"mv {line} {node.run}/drbd/web2; mv {later} {node.base}/proc; exit 1")
+    return later
+
+
+def test_vm_start_waits_for_the_peer_that_wins_the_disk_at_the_end_of_a_resync(node: FakeNode) -> None:
+    later = resync_ends_during_a_failing_start(node, "Secondary/Primary")
+    with node.started("kc-vm-start", "web2") as process:
+        until(lambda: not later.exists())
+        wait_for_polls(process.pid)
+        node.facts({"peer/local/running/web2": ""})
+        assert process.wait(60) == 0
+
+
+def test_vm_start_reports_its_own_failure_if_the_peer_has_not_taken_the_disk(node: FakeNode) -> None:
+    resync_ends_during_a_failing_start(node, "Secondary/Secondary")
+    with node.beating():
+        done = node.call("kc-vm-start", "web2")
+    assert (done.returncode, done.stdout) == (69, "vm=web2 running=no\n")
 
 
 @pytest.mark.parametrize(("running", "warns"), [([], False), (["web2"], True), (["web1", "web2"], False)])

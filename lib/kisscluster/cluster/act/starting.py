@@ -162,7 +162,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     """
     call.progress(f"{vm.name}: waiting for its start")
     node, facts = facts_of(local, vm)
-    had_ended = bool(facts.peer.failed or facts.peer.off)
+    may_pass_on &= bool(facts.peer.failed or facts.peer.off)
     if facts.unfinished:
         accept_unfinished(call, local, node, facts)
     if facts.stopped:
@@ -170,7 +170,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     clear_failure(call, local, vm.name)
     begun = clock.wall()  # kc-failover may start the guest from now on
     await_peer(call, local, Flags.STOPPED / vm.name, False)
-    if (status := _leave_to_peer(call, local, vm, may_pass_on and had_ended)) is not None:
+    if (status := _leave_to_peer(call, local, vm, may_pass_on)) is not None:
         return status
     warn_of_memory(call, local, vm)
     name = unit("vm", vm.name)
@@ -187,8 +187,8 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
-    # The guest's place can change during its start, as at the end of a resync
-    if ended.status and (status := _leave_to_peer(call, local, vm, may_pass_on=False)) is not None:
+    has_lost_disk = ended.status and facts_of(local, vm)[1].peer_primary  # as when a resync has ended meanwhile
+    if has_lost_disk and (status := _leave_to_peer(call, local, vm, may_pass_on)) is not None:
         return status
     why, _ = split_key(local.run.read(Run.PENDING / vm.name) or "")
     call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")

@@ -256,6 +256,22 @@ def test_older_pair_upgrades_by_way_of_the_last_release_on_both_nodes(pair: Cont
     assert_undisturbed(pair, began)
 
 
+def assert_both_hold_with_an_alarm(pair: ContainerPair) -> None:
+    assert pair.run("node1", "kc-check", check=False).returncode == CRITICAL
+    assert STEP in pair.nodes["node1"].run("! kc-migrate web1").stderr
+    watched = time.monotonic()
+    while time.monotonic() < watched + WATCHED:
+        assert state_file(pair, "node1", "decision").startswith("hold")
+        assert state_file(pair, "node2", "decision").startswith(("hold", "home"))
+
+
+def assert_guests_stayed_whole_and_can_migrate(pair: ContainerPair, began: float) -> None:
+    for vm in GUESTS:
+        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
+        assert_no_write_lost(pair, vm, other(VMS[vm].home))
+    migrate(pair, "web1", "node1")
+
+
 @pytest.mark.parametrize("commit", ["ab627d72", "ef8c5f74"], ids=["0.6", "0.8"])
 def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_that_has_the_last_release(
         pair: ContainerPair) -> None:
@@ -268,21 +284,14 @@ def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_
     pair.wait(has_alarm, SOON, "node1 names the step")
     pair.wait(lambda: runs(pair, "web1", "node1"), SOON, "web1 has booted")
     mark(pair, "node1", "web1")
-    assert pair.run("node1", "kc-check", check=False).returncode == CRITICAL
-    assert STEP in pair.nodes["node1"].run("! kc-migrate web1").stderr
     watched = time.monotonic()
-    while time.monotonic() < watched + WATCHED:
-        assert state_file(pair, "node1", "decision").startswith("hold")
-        assert state_file(pair, "node2", "decision").startswith(("hold", "home"))
+    assert_both_hold_with_an_alarm(pair)
 
     install(pair, "node2", LAST)
     wait_until_ready(pair)
     assert not has_alarm()
     assert_undisturbed(pair, watched)
-    for vm in GUESTS:
-        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
-        assert_no_write_lost(pair, vm, other(VMS[vm].home))
-    migrate(pair, "web1", "node1")
+    assert_guests_stayed_whole_and_can_migrate(pair, began)
 
 
 @pytest.mark.parametrize("commit", ["26c90a7"], ids=["0.1"])
@@ -293,6 +302,7 @@ def test_new_node_that_cannot_read_its_peers_heartbeat_waits_until_that_has_the_
     with pytest.raises(CommandError, match=r"kc-vm-start web1.*: exit 75"):
         upgrade_stopped(pair, ["node1"])
     assert STEP in pair.run("node1", "kc-status", check=False).stdout
+    assert_both_hold_with_an_alarm(pair)
     assert not runs(pair, "web1", "node1")
 
     install(pair, "node2", LAST)
@@ -300,8 +310,7 @@ def test_new_node_that_cannot_read_its_peers_heartbeat_waits_until_that_has_the_
     assert marked(pair, "node2", "web2")
     for vm in GUESTS:
         pair.wait(wrote_since(pair, vm, time.monotonic(), VMS[vm].home), SOON, f"{vm} writes")
-        assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
-        assert_no_write_lost(pair, vm, other(VMS[vm].home))
+    assert_guests_stayed_whole_and_can_migrate(pair, began)
 
 
 def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_in_the_upgrade_of_the_stopped_pair() -> None:

@@ -151,7 +151,7 @@ def test_pair_of_the_last_release_upgrades_during_a_resync_and_either_node_can_d
         fail_and_repair(site, node, vm)
         old_instance_wakes(site, node, vm, partial(stop, site, other(node), vm))
         site.until(other(node), f"! drbdadm cstate {vm} | grep -qvE '^(Connected|SyncSource)'")
-        site.type(other(node), f"kc-vm-start {vm}")
+        site.type("node1", f"kc-vm-start {vm}")  # that of 0.10 can report a failure if the resync ends meanwhile
     settle()
     upgrade_during_a_resync(site, "node2")
     site.is_whole()

@@ -60,11 +60,13 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
     return True
 
 
-def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool) -> int:
-    """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
+def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool) -> int | None:
+    """The peer sees the cleared flag within an interval, and starts the guest. None if it starts here after all."""
     end = clock.monotonic() + call.timeout
     while True:
         node, facts = facts_of(local, vm)
+        if facts.me.running:
+            return None
         if is_old_instance(facts):
             call.error(f"{vm.name}: its instance on the peer is frozen, and only this node has the newest data: "
                        "see kc-status")

@@ -161,9 +161,9 @@ def test_vm_start_waits_for_the_peer_that_wins_the_disk_at_the_end_of_a_resync(n
 def test_vm_start_that_waits_for_the_peer_succeeds_if_the_guest_starts_here_after_a_resync(node: FakeNode) -> None:
     node.drbd("web1", "SyncTarget Secondary/Secondary Inconsistent/UpToDate r")
     with node.qemu(), node.started("kc-vm-start", "web1") as process:
-        until(node.called)
+        until(node.log.exists)
         wait_for_polls(process.pid, 10)
-        assert not node.called()
+        assert "systemctl start kc-vm@web1.service" not in node.called()
         node.drbd("web1", "Connected Primary/Secondary UpToDate/UpToDate r")
         node.facts({"local/running/web1": ""})
         assert process.wait(60) == 0

@@ -258,7 +258,6 @@ def test_older_pair_upgrades_by_way_of_the_last_release_on_both_nodes(pair: Cont
 
 def assert_both_hold_with_an_alarm(pair: ContainerPair) -> None:
     assert pair.run("node1", "kc-check", check=False).returncode == CRITICAL
-    assert STEP in pair.nodes["node1"].run("! kc-migrate web1").stderr
     watched = time.monotonic()
     while time.monotonic() < watched + WATCHED:
         assert state_file(pair, "node1", "decision").startswith("hold")
@@ -284,6 +283,7 @@ def test_new_node_beside_an_older_peer_raises_an_alarm_and_takes_no_guest_until_
     pair.wait(has_alarm, SOON, "node1 names the step")
     pair.wait(lambda: runs(pair, "web1", "node1"), SOON, "web1 has booted")
     mark(pair, "node1", "web1")
+    assert STEP in pair.nodes["node1"].run("! kc-migrate web1").stderr
     watched = time.monotonic()
     assert_both_hold_with_an_alarm(pair)
 

@@ -108,7 +108,7 @@ def test_no_guest_can_have_the_name_of_another_file_among_the_locks() -> None:
     """lock/VM is a guest's lock. While a command held that file, the guest's disk could not change its role."""
     files = {name.removeprefix(Lock.FOLDER.prefix) for name in NAMES.values() if name.startswith(Lock.FOLDER.prefix)}
     before_a_guest = {name.removesuffix(":{}") for name in files}  # lock/asked:backup is also lock/VM:backup
-    assert set(filter(is_vm_name, before_a_guest)) == reserved.OWN
+    assert set(filter(is_vm_name, before_a_guest)) == reserved.LOCKS
 
 
 def test_units_handlers_and_roles_use_only_state_files_of_the_catalogue() -> None:

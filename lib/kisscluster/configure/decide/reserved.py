@@ -2,6 +2,8 @@
 
 import re
 
+from kisscluster.cluster.decide.facts import DRILL_GUEST
+
 # DRBD's keywords: if one resource has such a name, drbdadm reads no resource at all
 GRAMMAR = frozenset(
     (
@@ -28,8 +30,9 @@ LVM = re.compile(
     r"(pvmove|snapshot).*|.*_(cdata|cmeta|corig|cpool|cvol|imeta|iorig|mimage|mlog|pmspare|rimage|"
     r"rmeta|tdata|tmeta|vdata|vorigin|wcorig).*"
 )
-# Such a guest's locks have the names of other files in lock/. Only a new guest is refused: the others mostly work.
-OWN = frozenset("asked compare configure fence.talk fence.told power.login power.low power.talk power.told".split())
+# Such a guest's locks have the names of other files in lock/
+LOCKS = frozenset("asked compare configure fence.talk fence.told power.login power.low power.talk power.told".split())
+OWN = LOCKS | {DRILL_GUEST}  # only a new guest is refused: the others mostly work
 
 
 def by(name: str) -> str:

@@ -86,17 +86,18 @@ def test_second_guest_with_the_same_vnc_display_is_refused(pair: Pair) -> None:
     ]
 
 
-def test_name_of_a_commands_lock_is_refused_only_for_a_guest_that_does_not_have_it_yet(web: Pair) -> None:
-    refusal = "vm/compare.yml: expected another name: compare is reserved by KISScluster"
-    web.define("compare", disks=["2M"])
+@pytest.mark.parametrize("name", ["compare", "kc-drill"])
+def test_name_that_kisscluster_uses_is_refused_only_for_a_guest_that_does_not_have_it_yet(web: Pair, name: str) -> None:
+    refusal = f"vm/{name}.yml: expected another name: {name} is reserved by KISScluster"
+    web.define(name, disks=["2M"])
     assert web.refusal().endswith(refusal)
     web.undefine("web1")
-    web.define("compare", was="web1", disks=["2M"])
+    web.define(name, was="web1", disks=["2M"])
     assert web.refusal().endswith(refusal)
 
     with mock.patch.object(reserved, "OWN", frozenset()):  # as an earlier release did
         web.apply()
-    web.define("compare", disks=["2M"], cpus=2)
+    web.define(name, disks=["2M"], cpus=2)
     assert web.apply()
 
 

@@ -169,6 +169,31 @@ def test_vm_start_that_waits_for_the_peer_succeeds_if_the_guest_starts_here_afte
         assert process.wait(60) == 0
 
 
+def test_vm_start_succeeds_if_the_guest_starts_here_after_the_peer_had_won_the_disk(node: FakeNode) -> None:
+    later = resync_ends_during_a_failing_start(node, "Secondary/Primary")
+    with node.qemu(vm="web2"), node.started("kc-vm-start", "web2") as process:
+        until(lambda: not later.exists())
+        wait_for_polls(process.pid)
+        node.answer("systemctl", "start", "exit 0")
+        node.drbd("web2", "Connected Primary/Secondary UpToDate/UpToDate r")
+        node.facts({"local/running/web2": ""})
+        assert process.wait(60) == 0
+
+
+@pytest.mark.parametrize(("disk", "status", "reason"), [
+    ("StandAlone Secondary/Unknown UpToDate/DUnknown r", 75, "the disks are not connected"),
+    ("Connected Secondary/Primary UpToDate/UpToDate r", 69, "node2 uses its disk"),
+])
+def test_vm_start_names_a_refused_promotion_that_left_no_reason_in_a_file(
+        node: FakeNode, disk: str, status: int, reason: str) -> None:
+    node.drbd("web1", disk)
+    node.answer("systemctl", "start", "echo A dependency job failed >&2; exit 1")
+    with node.beating():
+        done = node.call("kc-vm-start", "web1")
+    assert (done.returncode, done.stdout) == (status, "vm=web1 running=no\n")
+    assert done.stderr.startswith(f"kc-vm-start: web1: {reason}")
+
+
 def test_vm_start_reports_its_own_failure_if_the_peer_has_not_taken_the_disk(node: FakeNode) -> None:
     resync_ends_during_a_failing_start(node, "Secondary/Secondary")
     with node.beating():

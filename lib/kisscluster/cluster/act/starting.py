@@ -7,6 +7,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.journal import split_key
 from kisscluster.base.node_names import from_peer
+from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
@@ -109,12 +110,31 @@ def came_up(call: Call, name: str) -> bool:
     raise Failure(Exit.TIMEOUT, f"{name}: its QEMU has started but does not answer yet")
 
 
-def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
-    """For a dry run: raise the Failure with which a start ends when kc-promote refuses."""
-    if not may_promote(node, facts):
-        kind, reason = verdict(node, facts)
-        status = Exit.UNAVAILABLE if kind == Promotion.REFUSE else Exit.AGAIN  # any other start stays pending
-        raise Failure(status, f"{facts.name}: {reason}")
+def _disk_refusal(node: NodeFacts, facts: VmFacts) -> tuple[Exit, str] | None:
+    """The status and the reason with which a start ends if kc-promote refuses."""
+    if may_promote(node, facts):
+        return None
+    kind, reason = verdict(node, facts)
+    return Exit.UNAVAILABLE if kind == Promotion.REFUSE else Exit.AGAIN, reason  # any other start stays pending
+
+
+def _check_promotion(local: LocalNode, vm: Vm) -> None:
+    """For a dry run. Raises Failure if kc-promote would refuse."""
+    node, facts = facts_of(local, vm)
+    if refusal := _disk_refusal(node, facts._replace(unfinished="")):  # a real run has cleared that flag
+        status, reason = refusal
+        raise Failure(status, f"{vm.name}: {reason}")
+
+
+def _cause_of_failure(call: Call, local: LocalNode, vm: Vm, ended: Completed, begun: float) -> tuple[Exit, str]:
+    """`pending` may be missing after a refused promotion: kc-failover removes it while this node holds."""
+    if why := split_key(local.run.read(Run.PENDING / vm.name) or "")[0]:
+        return Exit.AGAIN, why
+    if why := qemu.last_error(call.runner, unit("vm", vm.name), begun):
+        return Exit.UNAVAILABLE, why
+    if ended.status and (refusal := _disk_refusal(*facts_of(local, vm))):
+        return refusal
+    return Exit.UNAVAILABLE, ended.message or "its QEMU ended"
 
 
 def warn_of_memory(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -145,16 +165,48 @@ def check_snapshot_stays(local: LocalNode, vm: Vm) -> None:
         raise snapshot_refusal(f"{vm.name} cannot run on its snapshot's node now, and a start", [vm.name])
 
 
+def _is_left_to_peer(node: NodeFacts, facts: VmFacts) -> bool:
+    return node.alive and not facts.me.running and _is_for_peer(node, facts)
+
+
 def _leave_to_peer(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool) -> int | None:
     """The result of the start on the peer, or None if the guest belongs here."""
     node, facts = facts_of(local, vm)
-    if not node.alive or facts.me.running or not _is_for_peer(node, facts):
+    if not _is_left_to_peer(node, facts):
         return None
     if peer_lacks_copy(facts):
         call.error(f"{vm.name}: {from_peer(NO_GOOD_COPY)}, and this node takes no guests now")
         return Exit.AGAIN
     call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
     return wait_for_peer_start(call, local, vm, may_pass_on)
+
+
+def _report_start(call: Call, local: LocalNode, vm: Vm, begun: float) -> None:
+    for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
+        call.remove(local.run, mark / vm.name)
+    if local.run.has(Run.OLD_KEYS / vm.name):
+        hooks.warn_of_old_keys(call, vm.name)
+    call.relay_warnings(begun, unit("vm", vm.name))
+    empty_disk.report_empty_disk(call, local.config, vm.name)
+    call.answer(vm=vm.name, running=local.config.me.name)
+
+
+def _start_here(call: Call, local: LocalNode, vm: Vm, begun: float) -> int | None:
+    """None if the peer has taken the disk meanwhile, as at the end of a resync."""
+    warn_of_memory(call, local, vm)
+    ended = wait_for(call.runner, "start", unit("vm", vm.name))
+    if call.dry:
+        _check_promotion(local, vm)
+    if ended.status == 0 and (call.dry or came_up(call, vm.name)):
+        _report_start(call, local, vm, begun)
+        return Exit.OK
+    node, facts = facts_of(local, vm)
+    if ended.status and facts.peer_primary and _is_left_to_peer(node, facts):
+        return None
+    status, why = _cause_of_failure(call, local, vm, ended, begun)
+    call.error(f"{vm.name}: {why}")
+    call.answer(vm=vm.name, running="no")
+    return status
 
 
 def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
@@ -172,27 +224,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False)
     clear_failure(call, local, vm.name)
     begun = clock.wall()  # kc-failover may start the guest from now on
     await_peer(call, local, Flags.STOPPED / vm.name, False)
-    if (status := _leave_to_peer(call, local, vm, may_pass_on)) is not None:
-        return status
-    warn_of_memory(call, local, vm)
-    name = unit("vm", vm.name)
-    ended = wait_for(call.runner, "start", name)
-    if call.dry:
-        node, facts = facts_of(local, vm)
-        check_promotion(node, facts._replace(unfinished=""))  # a real run has cleared that flag
-    if ended.status == 0 and (call.dry or came_up(call, vm.name)):
-        for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
-            call.remove(local.run, mark / vm.name)
-        if local.run.has(Run.OLD_KEYS / vm.name):
-            hooks.warn_of_old_keys(call, vm.name)
-        call.relay_warnings(begun, name)
-        empty_disk.report_empty_disk(call, local.config, vm.name)
-        call.answer(vm=vm.name, running=local.config.me.name)
-        return Exit.OK
-    has_lost_disk = ended.status and facts_of(local, vm)[1].peer_primary  # as when a resync has ended meanwhile
-    if has_lost_disk and (status := _leave_to_peer(call, local, vm, may_pass_on)) is not None:
-        return status
-    why, _ = split_key(local.run.read(Run.PENDING / vm.name) or "")
-    call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
-    call.answer(vm=vm.name, running="no")
-    return Exit.AGAIN if why else Exit.UNAVAILABLE
+    while (status := _leave_to_peer(call, local, vm, may_pass_on)) is None:
+        if (status := _start_here(call, local, vm, begun)) is not None:
+            break
+    return status

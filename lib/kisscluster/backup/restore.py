@@ -243,8 +243,13 @@ def check_chosen_disks(job: Restore) -> None:
 
 def check_new_guest(job: Restore) -> None:
     """Raise Failure if the guest cannot be created now, or if that would overwrite disks without consent."""
+    from kisscluster.configure.api import against_new_guest  # it loads the whole planner
+
     local = job.local
-    for vm in known_vms(local)[0]:  # kc-configure would refuse the name and leave the definition behind
+    # kc-configure would refuse these names, and leave the definition behind
+    if owner := against_new_guest(job.name):
+        raise Failure(Exit.USAGE, f"{job.name}: that name is reserved by {owner}: choose another one with --as")
+    for vm in known_vms(local)[0]:
         why = ""
         if job.is_clone and vm.identity == job.name:
             why = "had that name, and still has the UUID derived from it"

@@ -22,6 +22,7 @@ from kisscluster.configure.decide.plan import plan
 from kisscluster.configure.decide.progress import is_about_zeroing as is_about_zeroing
 from kisscluster.configure.decide.refusals import lack_of_room as lack_of_room
 from kisscluster.configure.decide.register import owner_key
+from kisscluster.configure.decide.reserved import against_new_guest as against_new_guest
 from kisscluster.configure.observe import look
 
 CLASS = "//class"  # no guest, file or disk has this name

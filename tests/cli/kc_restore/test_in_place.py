@@ -148,6 +148,14 @@ def test_backup_of_a_renamed_guest_is_restored_under_the_new_name(
     assert len(list(node.etc.glob("definitions/vm/*"))) == bool(identity)
 
 
+@pytest.mark.parametrize(("name", "owner"), [("kc-drill", "KISScluster"), ("proxy", "DRBD")])
+def test_restore_under_a_reserved_name_leaves_nothing_behind(
+        node: FakeNode, disks: dict[int, Path], backup: Path, name: str, owner: str) -> None:
+    done = node.call("kc-restore", str(backup), "--as", name)
+    assert done.returncode == 2 and f"{name}: that name is reserved by {owner}: choose" in done.stderr, done.stderr
+    assert not list(node.etc.glob("definitions/vm/*")) and not list(node.run.glob("local/unfinished/*"))
+
+
 def test_only_one_of_two_simultaneous_restores_runs(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:
     """The other reports at once on which node the restore runs."""

@@ -134,8 +134,8 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     """`orphans`: the guests whose definition is gone."""
     if errors := list(of_conf(guest.definition, guest.conf, guest.nodes)):
         return errors
-    if guest.name in reserved.OWN and not any(guest.name in node.confs for node in guest.nodes):
-        return [guest.definition.error(reserved.refusal(guest.name, "KISScluster"))]
+    if (owner := reserved.against_new_guest(guest.name)) and not any(guest.name in node.confs for node in guest.nodes):
+        return [guest.definition.error(reserved.refusal(guest.name, owner))]
     if not guest.exists:
         errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
     if guest.old_name:

@@ -41,5 +41,10 @@ def by(name: str) -> str:
     return "LVM" if LVM.fullmatch(name) else ""
 
 
+def against_new_guest(name: str) -> str:
+    """Like by(), but also with the names that an existing guest may keep."""
+    return "KISScluster" if name in OWN else by(name)
+
+
 def refusal(name: str, owner: str) -> str:
     return f"expected another name: {name} is reserved by {owner}"

@@ -180,14 +180,16 @@ def test_vm_start_succeeds_if_the_guest_starts_here_after_the_peer_had_won_the_d
         assert process.wait(60) == 0
 
 
-@pytest.mark.parametrize(("disk", "status", "reason"), [
-    ("StandAlone Secondary/Unknown UpToDate/DUnknown r", 75, "the disks are not connected"),
-    ("Connected Secondary/Primary UpToDate/UpToDate r", 69, "node2 uses its disk"),
+@pytest.mark.parametrize(("disk", "unit", "status", "reason"), [
+    ("StandAlone Secondary/Unknown UpToDate/DUnknown r", "loaded", 75, "the disks are not connected"),
+    ("Connected Secondary/Primary UpToDate/UpToDate r", "loaded", 69, "node2 uses its disk"),
+    ("StandAlone Secondary/Unknown UpToDate/DUnknown r", "masked", 69, "systemd's error"),
 ])
 def test_vm_start_names_a_refused_promotion_that_left_no_reason_in_a_file(
-        node: FakeNode, disk: str, status: int, reason: str) -> None:
+        node: FakeNode, disk: str, unit: str, status: int, reason: str) -> None:
     node.drbd("web1", disk)
-    node.answer("systemctl", "start", "echo A dependency job failed >&2; exit 1")
+    node.answer("systemctl", "start", """echo "systemd's error" >&2; exit 1""")
+    node.answer("systemctl", "show", f"echo {unit}")
     with node.beating():
         done = node.call("kc-vm-start", "web1")
     assert (done.returncode, done.stdout) == (status, "vm=web1 running=no\n")

@@ -130,9 +130,11 @@ def _cause_of_failure(call: Call, local: LocalNode, vm: Vm, ended: Completed, be
     """`pending` may be missing after a refused promotion: kc-failover removes it while this node holds."""
     if why := split_key(local.run.read(Run.PENDING / vm.name) or "")[0]:
         return Exit.AGAIN, why
-    if why := qemu.last_error(call.runner, unit("vm", vm.name), begun):
+    name = unit("vm", vm.name)
+    if why := qemu.last_error(call.runner, name, begun):
         return Exit.UNAVAILABLE, why
-    if ended.status and (refusal := _disk_refusal(*facts_of(local, vm))):
+    is_loaded = call.runner.query("systemctl", "show", "-P", "LoadState", name).stdout.strip() == "loaded"
+    if ended.status and is_loaded and (refusal := _disk_refusal(*facts_of(local, vm))):
         return refusal
     return Exit.UNAVAILABLE, ended.message or "its QEMU ended"
 

@@ -38,18 +38,18 @@ data = open(f"/dev/vg0/{name}", "rb").read(size)
 assert len(data) == size and data.startswith(image)
 print(size - len(image) - data.count(0, len(image)))
 """
+# Only the writes and the flush count. A program, such as dd or fallocate, takes as long to start here as they do.
 SPEED = """import json, re, subprocess, sys, time
-from math import inf
-from types import SimpleNamespace
 sys.path.insert(0, "/usr/share/kisscluster/lib")
-from kisscluster.base.run import Runner
+from kisscluster.base.atomic_write import sync
 from kisscluster.configure import zeroing
-call, ours, dd, end = SimpleNamespace(runner=Runner(False, False, 600)), [], [], time.monotonic() + 90
+ours, dd, end = [], [], time.monotonic() + 90
 while len(ours) < 5 or time.monotonic() < end:
     line = "LC_ALL=C dd if=/dev/zero of=/dev/vg0/speed bs=4M count=32 oflag=direct conv=fsync 2>&1"
     dd.append(float(re.search(r"copied, (\\S+) s", subprocess.check_output(line, shell=True, text=True))[1]))
     begun = time.monotonic()
-    zeroing.zero_backwards(call, "/dev/vg0/speed", 0, 128 << 20, inf)
+    zeroing.write_zeroes("/dev/vg0/speed", 0, 128 << 20)
+    sync("/dev/vg0/speed")
     ours.append(time.monotonic() - begun)
 print(json.dumps([128 * len(seconds) / sum(seconds) for seconds in (ours, dd)]))
 """

@@ -20,6 +20,8 @@ pytestmark = pytest.mark.hours
 
 SLOW = 600.0  # seconds
 DISKS = {"encrypted": "/dev/labb", "plain": "/dev/labc"}
+# Of dd's speed. The cipher limits both alike, and its speed here varies so much that their ratio scatters by a tenth.
+LEAST_SHARE = {"encrypted": 0.7, "plain": 0.9}
 ENCRYPT = """modprobe dm-crypt; key=$(head -c 64 /dev/urandom | od -An -v -tx1 | tr -d ' \\n')
 dmsetup create guests --table "0 $(blockdev --getsz {0}b) crypt aes-xts-plain64 $key 0 {0}b 0" &&
 dmsetup mknodes && ln -s mapper/guests /dev/labb && ln -s {0}c /dev/labc"""
@@ -144,7 +146,7 @@ def test_zeroing_is_as_fast_as_dd_and_the_guest_on_that_disk_keeps_writing(
     status, pause = pair.run(node, "kc-status", SLOW, check=False).stdout, pair.dots(vm).longest_pause(begun)
     pair.run(node, "lvremove --yes vg0/speed", SLOW)
     print(f"{kind}: zeroing {ours:.0f} MiB/s, dd {dd:.0f} MiB/s; {vm} paused for at most {pause:.1f} s\n{status}")
-    assert ours > 0.9 * dd and pause < 5 * pair.slower * pair.slowdown
+    assert ours > LEAST_SHARE[kind] * dd and pause < 5 * pair.slower * pair.slowdown
     assert vm in status and "[slow]" not in status and "[hung]" not in status
 
 
